@@ -8,7 +8,7 @@ use trandb_sql_catalog::definitions::{
     AccessData, AccessRecord, Catalog, Correction, DatabaseAccess, Dependent, Index, Object, ObjectId, Table,
 };
 use trandb_sql_catalog::store::ReadMode;
-use trandb_sql_expr::functions::regex::translate_definition;
+use trandb_sql_expr::functions::regex::{Translator, mentions};
 use trandb_sql_records::encode_object;
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::parse::token::significant;
@@ -30,35 +30,16 @@ fn denying(query: &str) -> String {
     }
 }
 
-fn mentions(text: &str, names: &BTreeSet<String>) -> bool {
-    !names.is_empty() && significant(text).filter_map(|token| token.name()).any(|name| names.contains(&name))
-}
-
-/// The names of the functions and views that have a pattern without a translation, or may use one that has.
-fn untranslated_names(catalog: &Catalog) -> BTreeSet<String> {
-    let code = Vec::from_iter(catalog.objects().filter_map(|object| match object {
-        Object::Function(routine) => Some((&routine.name, &routine.body)),
-        Object::View(view) => Some((&view.name, &view.query)),
-        _ => None,
-    }));
-    let mut names = BTreeSet::new();
-    for &(name, text) in &code {
-        if !translate_definition(text, &|name| catalog.has_function_with_patterns(name)).is_complete {
-            names.insert(name.clone());
-        }
-    }
-    while let Some(&(name, _)) = code.iter().find(|it| !names.contains(it.0) && mentions(it.1, &names)) {
-        names.insert(name.clone());
-    }
-    names
-}
-
 /// Returns an object with translated patterns, and whether all of them have a translation. A policy that uses one of
 /// the `untranslated` functions or views has none.
-fn translated(object: &Object, catalog: &Catalog, untranslated: &BTreeSet<String>) -> (Object, bool) {
-    let (mut new, mut is_complete) = (object.clone(), true);
+fn translated(
+    object: &Object,
+    translator: &Translator<'_>,
+    untranslated: &BTreeSet<String>,
+) -> (Object, bool) {
+    let (mut new, mut is_complete) = (object.clone(), translator.translates_code(object));
     let mut translate = |text: &mut String, is_policy: bool| {
-        let mut translation = translate_definition(text, &|name| catalog.has_function_with_patterns(name));
+        let mut translation = translator.translate(text);
         translation.is_complete &= !(is_policy && mentions(text, untranslated));
         is_complete &= translation.is_complete;
         *text =
@@ -100,13 +81,15 @@ impl Schema<'_> {
     /// Switches the transaction to the corrected results, and translates the patterns of all definitions if their meaning changes.
     pub fn adopt_corrections(&mut self) {
         if !self.catalog.has_correction(Correction::RegularExpressions) {
-            let untranslated = untranslated_names(&self.catalog);
-            for object in Vec::from_iter(self.catalog.objects().filter(|it| !it.is_temporary()).cloned()) {
-                let (new, is_complete) = translated(&object, &self.catalog, &untranslated);
+            let catalog = self.catalog.clone();
+            let translator = Translator::new(&catalog);
+            let untranslated = translator.untranslated_names();
+            for object in catalog.objects().filter(|it| !it.is_temporary()) {
+                let (new, is_complete) = translated(object, &translator, &untranslated);
                 if !is_complete {
                     self.report(object.id());
                 }
-                if encode_object(&new).ok() != encode_object(&object).ok() {
+                if encode_object(&new).ok() != encode_object(object).ok() {
                     self.put(new);
                 }
             }

@@ -508,6 +508,37 @@ fn a_policy_denies_if_its_function_has_no_translation() {
 }
 
 #[test]
+fn a_word_boundary_from_a_function_or_a_view_is_reported() {
+    let sources = [
+        r"CREATE FUNCTION word() RETURNS text LANGUAGE sql AS $$ SELECT '\bsecret\b' $$",
+        "CREATE FUNCTION wrapped() RETURNS text LANGUAGE sql AS 'SELECT word()'",
+        r"CREATE VIEW words AS SELECT '\bsecret\b' AS w",
+        r"CREATE FUNCTION folder() RETURNS text LANGUAGE sql AS $$ SELECT 'C:\bin' $$",
+        "CREATE TABLE t (a text)",
+        "INSERT INTO t VALUES ('public'), ('top secret')",
+        "ALTER TABLE t ENABLE ROW LEVEL SECURITY",
+        "CREATE ROLE ada",
+        "GRANT SELECT ON t, words TO ada",
+    ];
+    let denies = "t|policy \"hides\" denies, because a pattern has no translation";
+    let cases = [
+        ("a !~ word()", "", denies),
+        ("a !~ ('(?i)' || wrapped())", "", denies),
+        ("NOT EXISTS (SELECT FROM words WHERE a ~ w)", "", denies),
+        ("a <> folder() AND a !~ 'secret'", "public", ""),
+    ];
+    for (condition, visible, problems) in cases {
+        let policy = format!("CREATE POLICY hides ON t USING ({condition})");
+        let mut session = migrated(&[&sources[..], &[&*policy]].concat());
+        check(&mut session, &[(PROBLEMS, problems), ("SET ROLE ada", ""), ("TABLE t", visible)]);
+    }
+
+    let default =
+        r"CREATE FUNCTION has(a text, p text DEFAULT '\bx') RETURNS bool LANGUAGE sql AS 'SELECT a ~ p'";
+    check(&mut migrated(&["CREATE TABLE t ()", default]), &[(PROBLEMS, "has|a pattern has no translation")]);
+}
+
+#[test]
 fn a_new_database_reads_escapes_as_postgres_does() {
     let memory = Memory::default();
     let view = r"CREATE VIEW v AS SELECT 'a b' ~ '\bb', E'\b' ~ '\b' AS backspace";

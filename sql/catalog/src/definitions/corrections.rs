@@ -206,7 +206,9 @@ impl Catalog {
             // A function resolves its names at each call, so it may reach any other function or view.
             Correction::RegularExpressions => {
                 let may_reach_regex = permanent(Mark::RegexInCode).next().is_some();
-                let untranslated = permanent(Mark::WordBoundary).take_while(|_| self.predates_corrections());
+                let untranslated = permanent(Mark::WordBoundary).take_while(move |_| {
+                    self.predates_corrections() && permanent(Mark::UncomputedRegex).next().is_some()
+                });
                 let callers = callers.take_while(move |_| may_reach_regex);
                 Box::new(permanent(Mark::ComputedWithRegex).chain(callers).chain(untranslated))
             }
@@ -300,7 +302,7 @@ impl Object {
 }
 
 /// The marks by which [`Catalog::depending_on`] finds an object.
-pub(super) fn marks(object: &Object) -> [(Mark, bool); 5] {
+pub(super) fn marks(object: &Object) -> [(Mark, bool); 6] {
     let (computed, table) = (computed(object), object.as_table());
     let stores_time = table.iter().flat_map(|table| &table.columns).any(|column| {
         !column.is_dropped && column.generated.is_some() && column.ty().contains(&|ty| ty == Type::Time)
@@ -320,15 +322,23 @@ pub(super) fn marks(object: &Object) -> [(Mark, bool); 5] {
         _ => None,
     };
     let policies = table.iter().flat_map(|table| &table.security.policies);
-    let mut uncomputed = policies
+    let defaults = match object {
+        Object::Function(routine) => &routine.declared[..],
+        _ => &[],
+    };
+    let uncomputed = policies
         .flat_map(|policy| policy.using.iter().chain(&policy.check))
         .chain(object.triggers().iter().filter_map(|trigger| trigger.condition.as_ref()))
         .chain(table.iter().flat_map(|table| &table.columns).filter_map(|column| column.default.as_ref()))
+        .chain(defaults.iter().filter_map(|parameter| parameter.default.as_ref()))
         .chain(code);
-    let has_word_boundary =
-        |text: &String| (text.contains(r"\b") || text.contains(r"\B")) && may_use_regex(text);
+    // A function or a view may return the pattern to another definition.
+    let has_word_boundary = |text: &String| {
+        (text.contains(r"\b") || text.contains(r"\B")) && (code.is_some() || may_use_regex(text))
+    };
     [
-        (Mark::WordBoundary, uncomputed.any(has_word_boundary)),
+        (Mark::WordBoundary, uncomputed.clone().any(has_word_boundary)),
+        (Mark::UncomputedRegex, uncomputed.clone().any(|text| may_use_regex(text))),
         (Mark::ComputedWithRegex, computed.iter().any(|text| may_use_regex(text))),
         (
             Mark::ComputedWithCasts,

@@ -42,6 +42,8 @@ pub enum Mark {
     RegexInCode,
     /// A view, function, policy or trigger that may have `\b` or `\B` in a regular expression.
     WordBoundary,
+    /// A view, function, policy, trigger or default that may use a regular expression.
+    UncomputedRegex,
 }
 
 /// A key under which objects are listed.

@@ -2,9 +2,10 @@
 //! depend on the old results, and those that the migration has left for their owners to repair.
 
 use super::definition::{Definition, computed};
+use std::cell::LazyCell;
 use std::collections::BTreeSet;
 use trandb_sql_catalog::definitions::{Catalog, Correction, Object, ObjectId};
-use trandb_sql_expr::functions::regex::translate_definition;
+use trandb_sql_expr::functions::regex::Translator;
 use trandb_sql_types::data_types::Type::{Name, Text};
 use trandb_sql_types::parse::token::significant;
 
@@ -16,21 +17,30 @@ fn pending(catalog: &Catalog) -> BTreeSet<Pending> {
     let mut rows = BTreeSet::new();
     for correction in Correction::ALL.into_iter().filter(|correction| !catalog.has_correction(*correction)) {
         let dependents = catalog.depending_on(correction).take_while(|_| correction != Correction::Stemmers);
-        let mut names: Vec<_> = dependents.map(|object| object.qualified_name()).collect();
+        let mut names: Vec<_> = dependents.map(shown_name).collect();
         names.resize(names.len().max(1), None);
         rows.extend(names.into_iter().map(|name| (Some(correction), name, None)));
     }
+    let translator = LazyCell::new(|| Translator::new(catalog));
     for &id in catalog.database_access(catalog.own_database_key()).uncorrected.iter() {
         if let Some(object) = catalog.own_object(id) {
-            let problems = untranslated(object, catalog).into_iter();
+            let problems = untranslated(object, &translator).into_iter();
             rows.extend(
-                problems.map(|it| (Some(Correction::RegularExpressions), object.qualified_name(), Some(it))),
+                problems.map(|it| (Some(Correction::RegularExpressions), shown_name(object), Some(it))),
             );
         } else if let Some(owner) = catalog.owner_of_part(id) {
             rows.extend(violation(owner, id).map(|problem| (None, owner.qualified_name(), Some(problem))));
         }
     }
     rows
+}
+
+/// The schema and name of an object. A function's name is without the types that make it unique.
+fn shown_name(object: &Object) -> Option<(ObjectId, String)> {
+    match object {
+        Object::Function(routine) => Some((routine.schema, routine.name.clone())),
+        _ => object.qualified_name(),
+    }
 }
 
 /// Whether the stored query of a policy begins as the migration leaves one that denies.
@@ -41,10 +51,7 @@ fn denies(query: &str) -> bool {
 }
 
 /// Describes the definitions of an object that still have a pattern without a translation.
-fn untranslated(object: &Object, catalog: &Catalog) -> Vec<String> {
-    let is_incomplete = |text: &str| {
-        !translate_definition(text, &|name| catalog.has_function_with_patterns(name)).is_complete
-    };
+fn untranslated(object: &Object, translator: &Translator<'_>) -> Vec<String> {
     let (mut rest, mut problems) = (object.clone(), Vec::new());
     if let Object::Table(table) = &mut rest {
         for policy in std::mem::take(&mut std::sync::Arc::make_mut(table).security.policies) {
@@ -54,8 +61,8 @@ fn untranslated(object: &Object, catalog: &Catalog) -> Vec<String> {
             }
         }
     }
-    if matches!(object, Object::Function(routine) if is_incomplete(&routine.body))
-        || rest.definitions_mut().into_iter().any(|(_, text)| is_incomplete(text))
+    if !translator.translates_code(object)
+        || rest.definitions_mut().into_iter().any(|(_, text)| !translator.translate(text).is_complete)
     {
         problems.push("a pattern has no translation".to_owned());
     }

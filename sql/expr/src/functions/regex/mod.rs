@@ -24,7 +24,7 @@ mod search;
 mod syntax;
 mod translation;
 
-pub use translation::{Translation, translate_definition};
+pub use translation::{Translation, Translator, mentions};
 
 use legacy::Legacy;
 use search::{Engine, Subject};

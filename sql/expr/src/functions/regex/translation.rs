@@ -5,7 +5,9 @@
 
 use super::Regex;
 use crate::functions::text::quote_text;
+use std::collections::BTreeSet;
 use std::ops::Range;
+use trandb_sql_catalog::definitions::{Catalog, Object};
 use trandb_sql_types::parse::token::{Kind, Token, significant};
 use trandb_sql_types::value::collation::Ctype;
 
@@ -14,6 +16,15 @@ pub struct Translation {
     pub text: String,
     /// False if a pattern has no translation, or if a constant with a word boundary may reach a pattern indirectly.
     pub is_complete: bool,
+    /// Whether a constant has a word boundary that the definition does not interpret, so that its caller may.
+    has_loose_boundary: bool,
+}
+
+/// Translates the definitions of one database.
+pub struct Translator<'c> {
+    catalog: &'c Catalog,
+    /// The names of the functions and views that may return a word boundary.
+    sources: BTreeSet<String>,
 }
 
 /// The tokens of an expression that a function or an operator interprets.
@@ -33,51 +44,101 @@ enum Syntax {
     Unknown,
 }
 
-/// Translates a definition. `has_patterns` tells whether a user's function of this name may use a regular expression.
-pub fn translate_definition(text: &str, has_patterns: &dyn Fn(&str) -> bool) -> Translation {
-    let tokens = Vec::from_iter(significant(text));
-    let operands = Vec::from_iter((0..tokens.len()).flat_map(|at| operands_of(&tokens, at, has_patterns)));
-    let has_variable_pattern = operands.iter().any(|operand| {
-        !matches!(operand.syntax, Syntax::Replacement) && is_variable(&tokens[operand.tokens.clone()])
-    });
-
-    let (mut out, mut done, mut is_complete) = (String::new(), 0, true);
-    for (at, token) in tokens.iter().enumerate() {
-        let Some(old) = token.string() else { continue };
-        let containing = operands.iter().filter(|operand| operand.tokens.contains(&at));
-        let new = match containing.min_by_key(|operand| operand.tokens.len()) {
-            Some(Operand { syntax: Syntax::Regex(flags), .. }) if is_literal(&old, flags) => continue,
-            Some(Operand { syntax: Syntax::Regex(flags), .. }) => {
-                let new = translate_pattern(&old);
-                let compiles = |pattern: &str, ctype| Regex::compile(pattern, flags, ctype).is_ok();
-                let is_array = old.starts_with('{') && old.contains(r"\\b");
-                is_complete &= !is_array && (compiles(&new, Some(Ctype::Libc)) || !compiles(&old, None));
-                new
-            }
-            Some(&Operand { syntax: Syntax::Similar { escape }, .. }) => {
-                map_escapes(&old, escape, word_boundary)
-            }
-            Some(Operand { syntax: Syntax::Replacement, .. }) => {
-                map_escapes(&old, '\\', |letter| (letter == '0').then_some('&'))
-            }
-            None if old.contains("like_regex") => old.replace(r"\\b", r"\\y").replace(r"\\B", r"\\Y"),
-            other => {
-                // The constant may be a statement of `EXECUTE`.
-                let inner = old.contains('\'').then(|| translate_definition(&old, has_patterns));
-                is_complete &= inner.as_ref().is_none_or(|inner| inner.is_complete);
-                let new = inner.map_or_else(|| old.clone(), |inner| inner.text);
-                is_complete &= !(has_variable_pattern || other.is_some())
-                    || map_escapes(&new, '\\', word_boundary) == new;
-                new
-            }
-        };
-        if new != old {
-            out += &text[done..token.start];
-            out += &format!(" {}", quote_text(&new));
-            done = token.range().end;
-        }
+impl<'c> Translator<'c> {
+    pub fn new(catalog: &'c Catalog) -> Self {
+        let plain = Self { catalog, sources: BTreeSet::new() };
+        Self { catalog, sources: plain.names_reaching(|translation| translation.has_loose_boundary) }
     }
-    Translation { text: out + &text[done..], is_complete }
+
+    /// The names of the functions and views that have a pattern without a translation, or may use one that has.
+    pub fn untranslated_names(&self) -> BTreeSet<String> {
+        self.names_reaching(|translation| !translation.is_complete)
+    }
+
+    /// Whether all patterns of a function or view have a translation. A parameter's default may reach a pattern in the body.
+    pub fn translates_code(&self, object: &Object) -> bool {
+        code(object).is_none_or(|(_, text)| self.translate(&text).is_complete)
+    }
+
+    /// The names of the functions and views whose translation has a property, and of those that may use them.
+    fn names_reaching(&self, has_property: fn(Translation) -> bool) -> BTreeSet<String> {
+        let all = Vec::from_iter(self.catalog.objects().filter_map(code));
+        let origins = all.iter().filter(|(_, text)| has_property(self.translate(text)));
+        let mut names = BTreeSet::from_iter(origins.map(|&(name, _)| name.clone()));
+        while let Some(&(name, _)) = all.iter().find(|it| !names.contains(it.0) && mentions(&it.1, &names)) {
+            names.insert(name.clone());
+        }
+        names
+    }
+
+    pub fn translate(&self, text: &str) -> Translation {
+        let tokens = Vec::from_iter(significant(text));
+        let operands =
+            Vec::from_iter((0..tokens.len()).flat_map(|at| operands_of(&tokens, at, self.catalog)));
+        let has_variable_pattern = operands.iter().any(|operand| {
+            !matches!(operand.syntax, Syntax::Replacement) && is_variable(&tokens[operand.tokens.clone()])
+        });
+
+        let (mut out, mut done, mut is_complete, mut has_loose_boundary) = (String::new(), 0, true, false);
+        for (at, token) in tokens.iter().enumerate() {
+            let containing = operands.iter().filter(|operand| operand.tokens.contains(&at));
+            let operand = containing.min_by_key(|operand| operand.tokens.len());
+            let may_reach_pattern = has_variable_pattern || operand.is_some();
+            is_complete &=
+                !(may_reach_pattern && token.name().is_some_and(|name| self.sources.contains(&name)));
+            let Some(old) = token.string() else { continue };
+            let new = match operand {
+                Some(Operand { syntax: Syntax::Regex(flags), .. }) if is_literal(&old, flags) => continue,
+                Some(Operand { syntax: Syntax::Regex(flags), .. }) => {
+                    let new = translate_pattern(&old);
+                    let compiles = |pattern: &str, ctype| Regex::compile(pattern, flags, ctype).is_ok();
+                    let is_array = old.starts_with('{') && old.contains(r"\\b");
+                    is_complete &= !is_array && (compiles(&new, Some(Ctype::Libc)) || !compiles(&old, None));
+                    new
+                }
+                Some(&Operand { syntax: Syntax::Similar { escape }, .. }) => {
+                    map_escapes(&old, escape, word_boundary)
+                }
+                Some(Operand { syntax: Syntax::Replacement, .. }) => {
+                    map_escapes(&old, '\\', |letter| (letter == '0').then_some('&'))
+                }
+                None if old.contains("like_regex") => old.replace(r"\\b", r"\\y").replace(r"\\B", r"\\Y"),
+                _ => {
+                    // The constant may be a statement of `EXECUTE`.
+                    let inner = old.contains('\'').then(|| self.translate(&old));
+                    is_complete &= inner.as_ref().is_none_or(|inner| inner.is_complete);
+                    let new = inner.map_or_else(|| old.clone(), |inner| inner.text);
+                    let has_boundary = map_escapes(&new, '\\', word_boundary) != new;
+                    is_complete &= !(may_reach_pattern && has_boundary);
+                    has_loose_boundary |= has_boundary;
+                    new
+                }
+            };
+            if new != old {
+                out += &text[done..token.start];
+                out += &format!(" {}", quote_text(&new));
+                done = token.range().end;
+            }
+        }
+        Translation { text: out + &text[done..], is_complete, has_loose_boundary }
+    }
+}
+
+/// The name and the text of a view, or of a function with its defaults.
+fn code(object: &Object) -> Option<(&String, String)> {
+    match object {
+        Object::Function(routine) => {
+            let defaults = routine.declared.iter().filter_map(|parameter| parameter.default.as_deref());
+            Some((&routine.name, defaults.fold(routine.body.clone(), |text, default| text + "\n;" + default)))
+        }
+        Object::View(view) => Some((&view.name, view.query.clone())),
+        _ => None,
+    }
+}
+
+/// Whether a definition has one of the names.
+pub fn mentions(text: &str, names: &BTreeSet<String>) -> bool {
+    !names.is_empty() && significant(text).filter_map(|token| token.name()).any(|name| names.contains(&name))
 }
 
 fn is(tokens: &[Token<'_>], at: usize, text: &str) -> bool {
@@ -99,7 +160,7 @@ fn is_variable(operand: &[Token<'_>]) -> bool {
 }
 
 /// The operands that the operator or the function call at a position interprets.
-fn operands_of(tokens: &[Token<'_>], at: usize, has_patterns: &dyn Fn(&str) -> bool) -> Vec<Operand> {
+fn operands_of(tokens: &[Token<'_>], at: usize, catalog: &Catalog) -> Vec<Operand> {
     let skip = |at: usize, text: &str| at + usize::from(is(tokens, at, text));
     if is(tokens, at, "~") && !is(tokens, at + 1, "~") && !is(tokens, at.wrapping_sub(1), "~") {
         // The parenthesis ends `OPERATOR(pg_catalog.~)`.
@@ -131,7 +192,7 @@ fn operands_of(tokens: &[Token<'_>], at: usize, has_patterns: &dyn Fn(&str) -> b
                 arguments.iter().skip(2 + usize::from(replaces)).find_map(constant).unwrap_or_default();
             [Syntax::Regex(flags)].into_iter().chain(replaces.then_some(Syntax::Replacement)).collect()
         }
-        _ if has_patterns(&name) => {
+        _ if catalog.has_function_with_patterns(&name) => {
             return arguments.into_iter().map(|tokens| Operand { tokens, syntax: Syntax::Unknown }).collect();
         }
         _ => Vec::new(),
