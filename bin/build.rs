@@ -25,6 +25,8 @@ fn place_hot_functions() {
             variable("CARGO_MANIFEST_DIR")
         );
         println!("cargo::rerun-if-changed=hot-functions.ld");
+        // Each crate has its own copy of a generic function, and the linker folds identical ones.
+        println!("cargo::rustc-link-arg-bin=trandb-node=-Wl,--icf=all");
     }
 }
 

@@ -8,6 +8,7 @@
 use std::ffi::{CStr, c_char};
 use std::ptr;
 use trandb_memory::Usage;
+use trandb_runtime::engine::untouched_bytes;
 use trandb_runtime::memory::{Meter, SystemMeter, mapped_bytes};
 
 #[global_allocator]
@@ -38,7 +39,7 @@ pub(crate) struct JemallocMeter;
 impl Meter for JemallocMeter {
     fn usage(&self) -> Option<Usage> {
         let usage = SystemMeter.usage()?;
-        Some(Usage { allocated: allocated(), ..usage })
+        Some(Usage { allocated: allocated().map(|bytes| bytes.saturating_sub(untouched_bytes())), ..usage })
     }
 
     fn code_bytes(&self) -> u64 {

@@ -2,6 +2,7 @@
 
 use crate::http_client::Connector;
 use bytes::Bytes;
+use futures_util::future::BoxFuture;
 use http::header::{ACCEPT, USER_AGENT};
 use http::{Request, Uri};
 use std::net::IpAddr;
@@ -20,8 +21,8 @@ const WAIT: Duration = Duration::from_secs(20);
 ///
 /// # Errors
 /// A message with the URL and the cause.
-pub(crate) async fn fetch(address: &str) -> Result<Vec<u8>, String> {
-    get(address).await.map_err(|why| format!("{address}: {why}"))
+pub(crate) fn fetch(address: &str) -> BoxFuture<'_, Result<Vec<u8>, String>> {
+    Box::pin(async move { get(address).await.map_err(|why| format!("{address}: {why}")) })
 }
 
 fn is_this_machine(host: &str) -> bool {

@@ -1,7 +1,7 @@
 //! Measures the memory that is available to the process, and the memory that it uses.
 
-use std::sync::Arc;
-use sysinfo::{MemoryRefreshKind, ProcessRefreshKind, ProcessesToUpdate, System, get_current_pid};
+use std::sync::{Arc, LazyLock, Mutex};
+use sysinfo::{MemoryRefreshKind, Process, ProcessRefreshKind, ProcessesToUpdate, System, get_current_pid};
 use trandb_memory::Usage;
 
 /// Measures the memory use of the process.
@@ -80,16 +80,24 @@ pub struct SystemMeter;
 
 impl Meter for SystemMeter {
     fn usage(&self) -> Option<Usage> {
-        Some(Usage { allocated: None, resident: memory_stats::memory_stats()?.physical_mem as u64 })
+        Some(Usage { allocated: None, resident: of_process(Process::memory)? })
     }
+}
+
+/// Returns a figure of this process. `None` if the system does not report it.
+fn of_process<T>(figure: impl FnOnce(&Process) -> T) -> Option<T> {
+    static SYSTEM: LazyLock<Option<Mutex<System>>> = LazyLock::new(|| System::new().ok().map(Mutex::new));
+    let (mut system, pid) = (SYSTEM.as_ref()?.lock().ok()?, get_current_pid().ok()?);
+    let memory = ProcessRefreshKind::nothing().without_tasks().with_memory();
+    system.refresh_processes_specifics(ProcessesToUpdate::Some(&[pid]), false, memory);
+    system.process(pid).map(figure)
 }
 
 /// The bytes of memory that the machine and the control groups allow this process. `None` if neither reports a limit.
 pub fn available() -> Option<u64> {
-    let (mut system, pid) = (System::new().ok()?, get_current_pid().ok()?);
+    let mut system = System::new().ok()?;
     system.refresh_memory_specifics(MemoryRefreshKind::nothing().with_ram());
-    system.refresh_processes_specifics(ProcessesToUpdate::Some(&[pid]), false, ProcessRefreshKind::nothing());
-    let group = system.process(pid).and_then(|process| process.cgroup_limits());
+    let group = of_process(Process::cgroup_limits).flatten();
     Some(group.map_or(system.total_memory(), |group| group.total_memory)).filter(|&bytes| bytes > 0)
 }
 

@@ -34,9 +34,7 @@ static HOOKS: session::Hooks = session::Hooks {
         session::dump::NATIVES,
         jobs::DUMP_NATIVES,
     ],
-    run_subscription_statement: |session, statement, environment| {
-        Box::pin(trandb_sql_replication::run_subscription_statement(session, statement, environment))
-    },
+    run_subscription_statement: trandb_sql_replication::run_subscription_statement,
 };
 
 /// Installs the functions and statements that the lower layers are compiled without. It must precede the first session.

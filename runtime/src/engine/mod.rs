@@ -32,7 +32,7 @@ mod worker;
 pub use self::error::EngineError;
 pub use self::memory::MemoryEngine;
 pub use self::run_storage::{RunReader, RunStorage, RunWriter};
-pub use self::sled::SledEngine;
+pub use self::sled::{SledEngine, untouched_bytes};
 pub use self::tables::Tables;
 pub use self::worker::Worker;
 

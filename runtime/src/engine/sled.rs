@@ -33,6 +33,7 @@ use std::fs::File;
 use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 use tokio::time::Instant;
@@ -55,6 +56,16 @@ const CACHE_BYTES: u64 = 4 << 20;
 const OPEN_ATTEMPTS_MAX: u32 = 100;
 const OPEN_PAUSE: Duration = Duration::from_millis(20);
 
+/// Sled allocates 42 histograms of 512 KiB that it never uses, and a page table of 6 MiB of which it uses a few pages.
+const UNTOUCHED_BYTES: u64 = 27 << 20;
+
+static WAS_OPENED: AtomicBool = AtomicBool::new(false);
+
+/// The bytes that the allocator counts for sled, although they never become resident.
+pub fn untouched_bytes() -> u64 {
+    if WAS_OPENED.load(Ordering::Relaxed) { UNTOUCHED_BYTES } else { 0 }
+}
+
 /// The on-disk [`Engine`].
 pub struct SledEngine {
     db: Db,
@@ -76,6 +87,7 @@ impl SledEngine {
     pub fn open(data_dir: &Path, cipher: Option<Arc<Cipher>>) -> Result<Self, EngineError> {
         let dir = data_dir.join(SLED_DIR);
         let db = guard::on_background_thread(|| open_db(&dir))?;
+        WAS_OPENED.store(true, Ordering::Relaxed);
         let sync = || -> io::Result<File> {
             let file = File::options().read(true).write(true).open(dir.join("db"))?;
             file.sync_all()?;

@@ -43,7 +43,7 @@ pub(super) async fn run_job(call: Call<'_>) -> Result<Value> {
         params.push(time_before(call.session, now, age, time_type(&table)?).await?);
     }
     call.session.nesting.may_detach = call.session.nesting.may_commit;
-    Box::pin(call.session.run_non_atomic(statement, params, Demand::All)).await?;
+    call.session.run_non_atomic(statement, params, Demand::All).await?;
     Ok(Value::Null)
 }
 

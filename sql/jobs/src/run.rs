@@ -272,12 +272,12 @@ async fn run_task(session: &mut Session, task: Task) -> Result<()> {
     match task {
         Task::Policy(table, job) => run_policy(session, table, job.id).await,
         Task::AutomaticIndexes => Box::pin(crate::advisor_step(session)).await,
-        Task::Invalidations => Box::pin(continuous_step(session)).await,
-        Task::IndexBuilds => Box::pin(discard_abandoned(session)).await,
+        Task::Invalidations => continuous_step(session).await,
+        Task::IndexBuilds => discard_abandoned(session).await,
         Task::Analyze => Box::pin(analyze_modified_tables(session)).await,
         Task::OrphanCleanup => Box::pin(drop_orphaned_keyspaces(session)).await,
-        Task::Subscription(id) => Box::pin(run_subscription(session, id)).await,
-        Task::Corrections => Box::pin(apply_corrections(session)).await,
+        Task::Subscription(id) => run_subscription(session, id).await,
+        Task::Corrections => apply_corrections(session).await,
     }
 }
 

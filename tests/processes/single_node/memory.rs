@@ -139,3 +139,17 @@ fn overwriting_the_same_keys_never_fills_memory() {
     let peak = node.peak_bytes();
     assert!(peak < limit, "{} MiB", peak >> 20);
 }
+
+#[test]
+fn what_sled_never_touches_does_not_count_as_allocated() {
+    let allocated = |arguments: &[String]| {
+        let folder = tempfile::tempdir().expect("a folder");
+        let mut node =
+            Node::start_by(Vec::new(), folder.path(), Ports::free(1).remove(0), arguments, Vec::new());
+        node.wait_ready();
+        let sample = || Some(node.metric("trandb_memory_allocated_bytes", &[])).filter(|bytes| *bytes > 0.0);
+        eventually("a measurement", || sample().ok_or("none")) / f64::from(1 << 20)
+    };
+    let (with_sled, without) = (allocated(&[]), allocated(&["--ephemeral".to_owned()]));
+    assert!((-3.0..8.0).contains(&(with_sled - without)), "{with_sled} MiB, and {without} MiB without sled");
+}

@@ -5,6 +5,7 @@ use super::statements::{commit_subscription, disable_subscription};
 use super::stream::Stream;
 use super::target::quoted_name;
 use super::worker::{Worker, description, is_transient};
+use futures_util::future::BoxFuture;
 use futures_util::future::{Either, select};
 use std::pin::pin;
 use std::sync::atomic::Ordering;
@@ -51,29 +52,32 @@ fn apply_database_styles(session: &mut Session, catalog: &Catalog) -> Result<()>
 }
 
 /// Follows the publisher of a subscription, until the subscription changes or fails.
-pub async fn run_subscription(session: &mut Session, id: ObjectId) -> Result<()> {
-    let (catalog, shared) = (session.cached_catalog(), session.shared.clone());
-    let cluster = shared.database.cluster_identity();
-    let Some(subscription) = catalog.subscriptions().iter().find(|own| own.id == id && own.runs_on(&cluster))
-    else {
-        return Ok(());
-    };
-    apply_database_styles(session, &catalog)?;
-    session.settings.set("session_replication_role", Some("replica"))?;
-    session.acting = Some(session.authority().as_role(subscription.owner, &catalog));
+pub fn run_subscription(session: &mut Session, id: ObjectId) -> BoxFuture<'_, Result<()>> {
+    Box::pin(async move {
+        let (catalog, shared) = (session.cached_catalog(), session.shared.clone());
+        let cluster = shared.database.cluster_identity();
+        let Some(subscription) =
+            catalog.subscriptions().iter().find(|own| own.id == id && own.runs_on(&cluster))
+        else {
+            return Ok(());
+        };
+        apply_database_styles(session, &catalog)?;
+        session.settings.set("session_replication_role", Some("replica"))?;
+        session.acting = Some(session.authority().as_role(subscription.owner, &catalog));
 
-    let (database, is_cancelled) = (session.database.clone(), session.is_cancelled.clone());
-    let work = Box::pin(async { Worker::start(session, subscription).await?.run().await });
-    match select(pin!(changed(&shared, database.as_ref(), subscription)), work).await {
-        Either::Right((Err(error), _)) if !error.is_retryable() => Err(error),
-        Either::Right(_) => Ok(()),
-        Either::Left(((), work)) => {
-            is_cancelled.store(true, Ordering::Relaxed);
-            // It ends with the cancellation, or at its next commit.
-            drop(work.await);
-            Ok(())
+        let (database, is_cancelled) = (session.database.clone(), session.is_cancelled.clone());
+        let work = Box::pin(async { Worker::start(session, subscription).await?.run().await });
+        match select(pin!(changed(&shared, database.as_ref(), subscription)), work).await {
+            Either::Right((Err(error), _)) if !error.is_retryable() => Err(error),
+            Either::Right(_) => Ok(()),
+            Either::Left(((), work)) => {
+                is_cancelled.store(true, Ordering::Relaxed);
+                // It ends with the cancellation, or at its next commit.
+                drop(work.await);
+                Ok(())
+            }
         }
-    }
+    })
 }
 
 impl Worker<'_> {

@@ -3,6 +3,7 @@
 use super::lineage::Log;
 use super::publisher::Publisher;
 use super::target::local_table;
+use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::subscriptions::{SubscribedTables, Subscription};
 use trandb_sql_catalog::store::{CATALOG, Isolation};
@@ -19,27 +20,30 @@ use trandb_sql_types::parse::ast::SubscriptionStatement;
 use trandb_sql_types::value::scalars::Lsn;
 
 /// Runs `CREATE`, `ALTER` or `DROP SUBSCRIPTION`.
-pub async fn run_subscription_statement(
-    session: &mut Session,
-    statement: &SubscriptionStatement,
-    environment: &Environment,
-) -> Result<StatementResult> {
-    let database = session.shared.database.clone();
-    if database.is_in_recovery() {
-        let message = format!("cannot execute {} on a read-only cluster", statement.command());
-        return Err(SqlError::new(state::READ_ONLY_SQL_TRANSACTION, message));
-    }
-
-    match SubscriptionChange::of(statement, environment, &*database)? {
-        None => session
-            .notices
-            .push(("NOTICE", format!("subscription \"{}\" does not exist, skipping", statement.name.name))),
-        Some(SubscriptionChange { old: Some(old), new: None, .. }) => {
-            Box::pin(drop_subscription(session, old)).await?
+pub fn run_subscription_statement<'f>(
+    session: &'f mut Session,
+    statement: &'f SubscriptionStatement,
+    environment: &'f Environment,
+) -> BoxFuture<'f, Result<StatementResult>> {
+    Box::pin(async move {
+        let database = session.shared.database.clone();
+        if database.is_in_recovery() {
+            let message = format!("cannot execute {} on a read-only cluster", statement.command());
+            return Err(SqlError::new(state::READ_ONLY_SQL_TRANSACTION, message));
         }
-        Some(change) => Box::pin(put_subscription(session, change)).await?,
-    }
-    Ok(StatementResult::Done(statement.command().to_owned()))
+
+        match SubscriptionChange::of(statement, environment, &*database)? {
+            None => session.notices.push((
+                "NOTICE",
+                format!("subscription \"{}\" does not exist, skipping", statement.name.name),
+            )),
+            Some(SubscriptionChange { old: Some(old), new: None, .. }) => {
+                Box::pin(drop_subscription(session, old)).await?
+            }
+            Some(change) => Box::pin(put_subscription(session, change)).await?,
+        }
+        Ok(StatementResult::Done(statement.command().to_owned()))
+    })
 }
 
 /// A rollback cannot undo the work on a publisher.
@@ -158,7 +162,7 @@ async fn commit_subscription_with(
     session.begin(Some(Isolation::ReadCommitted), Some(false), true, None).await?;
     session.begin_statement().await?;
     store_subscription(session, change, log).await?;
-    Box::pin(session.commit()).await
+    session.commit().await
 }
 
 /// Changes the definition, and ends the epoch of the running worker in the same transaction. A new subscription starts in `log`.
@@ -167,7 +171,7 @@ async fn store_subscription(
     change: &SubscriptionChange,
     log: Option<Log>,
 ) -> Result<()> {
-    Box::pin(run_ddl(session, Definition::Subscription(change))).await?;
+    run_ddl(session, Definition::Subscription(change)).await?;
     let (catalog, keyspace) = (session.open_catalog()?, Arc::<str>::from(CATALOG));
     let (old, new) =
         (change.old.as_ref(), change.new.as_ref().and_then(|new| catalog.subscription_named(&new.name)));

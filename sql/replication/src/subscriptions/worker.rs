@@ -114,7 +114,7 @@ impl<'a> Worker<'a> {
     /// Commits the open transaction together with a change of the progress.
     pub(super) async fn commit(&mut self, change: &(dyn Fn(&mut Progress) + Sync)) -> Result<()> {
         if is_planted(Planted::SubscriptionPositionApart) {
-            Box::pin(self.session.commit()).await?;
+            self.session.commit().await?;
         }
         let mut progress = self.lock_progress().await?;
         if progress.epoch != self.progress.epoch {
@@ -149,7 +149,7 @@ impl<'a> Worker<'a> {
 
     async fn commit_with(&mut self, progress: Progress) -> Result<()> {
         progress.write(&mut self.session.transaction().store, self.subscription.id).await?;
-        Box::pin(self.session.commit()).await?;
+        self.session.commit().await?;
         self.session.notices.truncate(0);
         self.progress = progress;
         Ok(())

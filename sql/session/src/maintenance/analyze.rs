@@ -5,6 +5,7 @@ use crate::Session;
 use crate::errors::concurrent_change;
 use crate::schema::ddl::{Definition, run_ddl};
 use crate::schema::table_locks::weak::use_bound;
+use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_sql_catalog::counters::Event;
 use trandb_sql_catalog::definitions::{ObjectId, Table};
@@ -74,23 +75,25 @@ async fn analyze_tables(
 }
 
 /// The job that analyzes the tables in which this node has changed many rows.
-pub async fn analyze_modified_tables(session: &mut Session) -> Result<()> {
-    // A table with an open schema change must not hold up the others.
-    session.set("lock_timeout", "1s")?;
-    let (shared, mut outcome) = (session.shared.clone(), Ok(()));
-    let modified_rows = &shared.node.modified_rows;
-    for table in modified_rows.due(&session.cached_catalog(), shared.database.now()) {
-        session.check_cancelled()?;
-        let rows = modified_rows.take(table, shared.database.now());
-        if let Err(error) = analyze_and_commit(session, table).await {
-            session.roll_back().await;
-            modified_rows.add(table, rows);
-            if !error.is_retryable() && error.state() != state::LOCK_NOT_AVAILABLE {
-                outcome = Err(error);
+pub fn analyze_modified_tables(session: &mut Session) -> BoxFuture<'_, Result<()>> {
+    Box::pin(async move {
+        // A table with an open schema change must not hold up the others.
+        session.set("lock_timeout", "1s")?;
+        let (shared, mut outcome) = (session.shared.clone(), Ok(()));
+        let modified_rows = &shared.node.modified_rows;
+        for table in modified_rows.due(&session.cached_catalog(), shared.database.now()) {
+            session.check_cancelled()?;
+            let rows = modified_rows.take(table, shared.database.now());
+            if let Err(error) = analyze_and_commit(session, table).await {
+                session.roll_back().await;
+                modified_rows.add(table, rows);
+                if !error.is_retryable() && error.state() != state::LOCK_NOT_AVAILABLE {
+                    outcome = Err(error);
+                }
             }
         }
-    }
-    outcome
+        outcome
+    })
 }
 
 async fn analyze_and_commit(session: &mut Session, id: ObjectId) -> Result<()> {

@@ -97,6 +97,10 @@ fn run_text<'a>(
 }
 
 /// Runs statements in the open transaction, as the current role. Returns the rows of the last one.
-pub async fn query_text(session: &mut Session, text: &str, params: Vec<Typed>) -> Result<Vec<Row>> {
-    Ok(run_text(session, text, params).await?.into_rows()?.1)
+pub fn query_text<'f>(
+    session: &'f mut Session,
+    text: &'f str,
+    params: Vec<Typed>,
+) -> BoxFuture<'f, Result<Vec<Row>>> {
+    Box::pin(async move { Ok(run_text(session, text, params).await?.into_rows()?.1) })
 }

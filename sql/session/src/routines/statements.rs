@@ -72,44 +72,46 @@ impl Session {
     }
 
     /// Runs the statements of a text, in which a `CALL` may commit if the running routine may.
-    pub async fn run_non_atomic(
-        &mut self,
-        text: &str,
+    pub fn run_non_atomic<'f>(
+        &'f mut self,
+        text: &'f str,
         params: Vec<Typed>,
         demand: Demand,
-    ) -> Result<Outcome> {
-        let name = |(slot, (_, ty)): (usize, &Typed)| {
-            (
-                Name { label: None, name: format!("${}", slot + 1), slot },
-                (if *ty == Type::Unknown { Type::Text } else { *ty }, Modifier::NONE),
-            )
-        };
-        let names = params.iter().enumerate().map(name).collect();
-        let variables = Arc::new(Variables {
-            names,
-            conflict: Conflict::UseColumn,
-            constants: None,
-            is_stored: false,
-            has_release_names: self.nesting.has_release_names,
-            dialect: self.nesting.dialect,
-            collations: Default::default(),
-        });
-        let values: Row = params.into_iter().map(|(value, _)| value).collect();
+    ) -> BoxFuture<'f, Result<Outcome>> {
+        Box::pin(async move {
+            let name = |(slot, (_, ty)): (usize, &Typed)| {
+                (
+                    Name { label: None, name: format!("${}", slot + 1), slot },
+                    (if *ty == Type::Unknown { Type::Text } else { *ty }, Modifier::NONE),
+                )
+            };
+            let names = params.iter().enumerate().map(name).collect();
+            let variables = Arc::new(Variables {
+                names,
+                conflict: Conflict::UseColumn,
+                constants: None,
+                is_stored: false,
+                has_release_names: self.nesting.has_release_names,
+                dialect: self.nesting.dialect,
+                collations: Default::default(),
+            });
+            let values: Row = params.into_iter().map(|(value, _)| value).collect();
 
-        let mut outcome = Outcome::default();
-        for (position, (statement, range)) in
-            self.parse_in(variables.dialect, text).await?.into_iter().enumerate()
-        {
-            if position > 0 {
-                trandb_sql_types::budget::yield_now().await;
-                self.check_cancelled()?;
+            let mut outcome = Outcome::default();
+            for (position, (statement, range)) in
+                self.parse_in(variables.dialect, text).await?.into_iter().enumerate()
+            {
+                if position > 0 {
+                    trandb_sql_types::budget::yield_now().await;
+                    self.check_cancelled()?;
+                }
+                let prepared = Prepared::nested(Some(statement), &text[range]);
+                let result = self.run_nested(&prepared, &variables, &values, demand).await;
+                self.apply_zone_settings();
+                outcome = result.map_err(|error| in_statement(error, text))?;
             }
-            let prepared = Prepared::nested(Some(statement), &text[range]);
-            let result = self.run_nested(&prepared, &variables, &values, demand).await;
-            self.apply_zone_settings();
-            outcome = result.map_err(|error| in_statement(error, text))?;
-        }
-        Ok(outcome)
+            Ok(outcome)
+        })
     }
 
     async fn run_nested(

@@ -37,27 +37,29 @@ struct Migration {
 }
 
 /// Migrates the session's database. A failure leaves it unchanged.
-pub async fn apply_corrections(session: &mut Session) -> Result<()> {
-    session.set("lock_timeout", LOCK_TIMEOUT)?;
-    let (mut migration, mut attempts) = (Migration::default(), 0);
-    loop {
-        let result = Box::pin(migration.attempt(session)).await;
-        session.roll_back().await;
-        let Err(error) = result else { return Ok(()) };
+pub fn apply_corrections(session: &mut Session) -> BoxFuture<'_, Result<()>> {
+    Box::pin(async move {
+        session.set("lock_timeout", LOCK_TIMEOUT)?;
+        let (mut migration, mut attempts) = (Migration::default(), 0);
+        loop {
+            let result = Box::pin(migration.attempt(session)).await;
+            session.roll_back().await;
+            let Err(error) = result else { return Ok(()) };
 
-        let catalog = session.catalog(true).await?;
-        if migration.violated_index(&error, &catalog).is_some_and(|id| migration.violated.insert(id)) {
-            continue;
+            let catalog = session.catalog(true).await?;
+            if migration.violated_index(&error, &catalog).is_some_and(|id| migration.violated.insert(id)) {
+                continue;
+            }
+            attempts += 1;
+            let is_transient =
+                error.is_retryable() || error.is_open() || error.state() == state::LOCK_NOT_AVAILABLE;
+            if !is_transient || attempts == ATTEMPTS_MAX {
+                return Err(error);
+            }
+            session.shared.database.sleep(PAUSE_MICROS).await;
+            session.check_cancelled()?;
         }
-        attempts += 1;
-        let is_transient =
-            error.is_retryable() || error.is_open() || error.state() == state::LOCK_NOT_AVAILABLE;
-        if !is_transient || attempts == ATTEMPTS_MAX {
-            return Err(error);
-        }
-        session.shared.database.sleep(PAUSE_MICROS).await;
-        session.check_cancelled()?;
-    }
+    })
 }
 
 /// Begins a statement, which sees the transaction's earlier ones.
@@ -115,7 +117,7 @@ impl Migration {
         if committed.tables_to_correct() != tables || before.changed_ids(&committed).iter().any(is_own) {
             return Err(concurrent_change());
         }
-        Box::pin(session.commit()).await
+        session.commit().await
     }
 
     async fn recompute(

@@ -41,48 +41,53 @@ struct Attempt {
 }
 
 /// Runs a schema change, with its triggers and the statements that it contains.
-pub async fn run_ddl(session: &mut Session, what: Definition<'_>) -> Result<StatementResult> {
-    let before = session.open_catalog()?;
-    let (fill, truncated) = if runs_alone(session) && !what.is_verbatim() {
-        session.transaction().ddl.turns = Some(Turns::new(session));
-        let changed = Box::pin(change_in_turns(session, &what)).await;
-        session.transaction().ddl.turns = None;
-        changed?
-    } else {
-        lock_and_change(session, &what, false).await?
-    };
-    match (fill, &what) {
-        (Some(fill), _) => {
-            let Environment { catalog, path, .. } = session.environment(session.open_catalog()?);
-            let find =
-                |_| Ok::<_, SqlError>(catalog.relation(&catalog.object_name(&fill.table)?, &path)?.id());
-            let view = fill.holds.as_ref().map(find).transpose()?;
-            let outer = std::mem::replace(&mut session.transaction().logged.filled_view, view);
-            let answer = fill_new_table(session, what.tag(), fill).await;
-            session.open.iter_mut().for_each(|open| open.logged.filled_view = outer);
-            return answer;
-        }
-        (_, Definition::Statement(Ddl::Truncate(ast::Truncate { cascade, restarts_identity, .. }))) => {
-            let open = session.transaction();
-            if truncated.iter().filter_map(|id| open.catalog.table(*id)).any(|it| open.logs_changes(it)) {
-                let (tables, cascade, restarts_identity) = (truncated.clone(), *cascade, *restarts_identity);
-                Box::pin(open.log(None, Change::Truncate { tables, cascade, restarts_identity })).await?;
+pub fn run_ddl<'f>(session: &'f mut Session, what: Definition<'f>) -> BoxFuture<'f, Result<StatementResult>> {
+    Box::pin(async move {
+        let before = session.open_catalog()?;
+        let (fill, truncated) = if runs_alone(session) && !what.is_verbatim() {
+            session.transaction().ddl.turns = Some(Turns::new(session));
+            let changed = Box::pin(change_in_turns(session, &what)).await;
+            session.transaction().ddl.turns = None;
+            changed?
+        } else {
+            lock_and_change(session, &what, false).await?
+        };
+        match (fill, &what) {
+            (Some(fill), _) => {
+                let Environment { catalog, path, .. } = session.environment(session.open_catalog()?);
+                let find =
+                    |_| Ok::<_, SqlError>(catalog.relation(&catalog.object_name(&fill.table)?, &path)?.id());
+                let view = fill.holds.as_ref().map(find).transpose()?;
+                let outer = std::mem::replace(&mut session.transaction().logged.filled_view, view);
+                let answer = fill_new_table(session, what.tag(), fill).await;
+                session.open.iter_mut().for_each(|open| open.logged.filled_view = outer);
+                return answer;
             }
-            Box::pin(session.fire_truncate_triggers(&truncated, TriggerTiming::After)).await?
-        }
-        (_, Definition::Statement(Ddl::CreateSchema { name, elements, .. })) => {
-            create_elements(session, &name.name, elements).await?
-        }
-        (_, Definition::Statement(Ddl::CreateDatabase { name, options, .. }))
-            if let Some(template) = template_of(options, &before) =>
-        {
-            if let Some(objects) = Box::pin(clone_template(session, &before, template, &name.name)).await? {
-                change_catalog(session, &Definition::Copies(&objects), false).await?;
+            (_, Definition::Statement(Ddl::Truncate(ast::Truncate { cascade, restarts_identity, .. }))) => {
+                let open = session.transaction();
+                if truncated.iter().filter_map(|id| open.catalog.table(*id)).any(|it| open.logs_changes(it)) {
+                    let (tables, cascade, restarts_identity) =
+                        (truncated.clone(), *cascade, *restarts_identity);
+                    Box::pin(open.log(None, Change::Truncate { tables, cascade, restarts_identity })).await?;
+                }
+                Box::pin(session.fire_truncate_triggers(&truncated, TriggerTiming::After)).await?
             }
+            (_, Definition::Statement(Ddl::CreateSchema { name, elements, .. })) => {
+                create_elements(session, &name.name, elements).await?
+            }
+            (_, Definition::Statement(Ddl::CreateDatabase { name, options, .. }))
+                if let Some(template) = template_of(options, &before) =>
+            {
+                if let Some(objects) =
+                    Box::pin(clone_template(session, &before, template, &name.name)).await?
+                {
+                    change_catalog(session, &Definition::Copies(&objects), false).await?;
+                }
+            }
+            _ => {}
         }
-        _ => {}
-    }
-    Ok(StatementResult::Done(what.tag()))
+        Ok(StatementResult::Done(what.tag()))
+    })
 }
 
 /// The table that a statement has left to fill, and the tables that it has truncated.
@@ -467,7 +472,7 @@ pub async fn edit_catalog(
     targets: &[ObjectId],
     edit: impl for<'s, 't> Fn(&'s mut Schema<'t>) -> BoxFuture<'s, Result<()>> + Send + Sync,
 ) -> Result<()> {
-    Box::pin(run_ddl(session, Definition::Edit(targets, &edit))).await.map(drop)
+    run_ddl(session, Definition::Edit(targets, &edit)).await.map(drop)
 }
 
 /// A schema change.

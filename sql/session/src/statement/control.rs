@@ -80,7 +80,7 @@ impl Session {
                 self.set_default_modes(*requested)
             }
             Statement::Transaction(Transaction::SetSnapshot(identifier)) => {
-                Box::pin(self.import_snapshot(identifier)).await
+                self.import_snapshot(identifier).await
             }
             Statement::Transaction(Transaction::SetConstraints { names, is_deferred }) => {
                 Box::pin(self.set_constraints(names, *is_deferred)).await

@@ -162,7 +162,7 @@ impl Session {
                 Box::pin(create_and_refresh(self, ddl)).await
             }
             Statement::Ddl(ddl) => {
-                let answer = Box::pin(run_ddl(self, Definition::Statement(ddl))).await?;
+                let answer = run_ddl(self, Definition::Statement(ddl)).await?;
                 match &**ddl {
                     Ddl::CreateFunction(create) => self.check_function(create.name.name(), &catalog, true)?,
                     Ddl::AlterFunction { function, .. } => {

@@ -32,7 +32,7 @@ impl Session {
     /// The errors of a commit.
     pub fn end_implicit(&mut self) -> BoxFuture<'_, Result<()>> {
         match self.has_implicit_transaction() {
-            true => boxed(|| self.commit()),
+            true => self.commit(),
             false => Box::pin(std::future::ready(Ok(()))),
         }
     }
@@ -58,7 +58,11 @@ impl Session {
     }
 
     /// Makes everything durable. Nothing fails after the commit itself, so an error other than an unknown outcome means that it had no effect.
-    pub async fn commit(&mut self) -> Result<()> {
+    pub fn commit(&mut self) -> BoxFuture<'_, Result<()>> {
+        boxed(|| self.run_commit())
+    }
+
+    async fn run_commit(&mut self) -> Result<()> {
         let mut running = None;
         let was_pipelined = self.set_pipelined(self.open.as_ref().is_some_and(|open| !open.changes_schema()));
         let mut prepared = self.prepare_commit(&mut running).await;

@@ -4,6 +4,7 @@ use super::Staged;
 use crate::Session;
 use crate::schema::catalog_steps::{CatalogSteps, Records, RetryPolicy, record_lock, table_record};
 use crate::schema::table_locks::wait::{Wait, wait_for_writers};
+use futures_util::future::BoxFuture;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Catalog, Mark, Object, ObjectId, Table};
@@ -62,13 +63,15 @@ pub fn unfinished_tables(catalog: &Catalog) -> impl Iterator<Item = ObjectId> {
 }
 
 /// The job's part. The statement that builds hidden objects has locked their table's record.
-pub async fn discard_abandoned(session: &mut Session) -> Result<()> {
-    let discard = |table: &mut Table| {
-        table.discard_hidden();
-        table.remove_indexes(|index| index.is_building && !index.is_automatic);
-    };
-    let tables = Vec::from_iter(unfinished_tables(&session.cached_catalog()));
-    discard_in(session, &tables, &discard, true).await
+pub fn discard_abandoned(session: &mut Session) -> BoxFuture<'_, Result<()>> {
+    Box::pin(async move {
+        let discard = |table: &mut Table| {
+            table.discard_hidden();
+            table.remove_indexes(|index| index.is_building && !index.is_automatic);
+        };
+        let tables = Vec::from_iter(unfinished_tables(&session.cached_catalog()));
+        discard_in(session, &tables, &discard, true).await
+    })
 }
 
 async fn discard_in(

@@ -2,6 +2,7 @@
 
 use crate::Session;
 use crate::schema::catalog_steps::CatalogSteps;
+use futures_util::future::BoxFuture;
 use futures_util::future::{Either, select};
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -209,16 +210,23 @@ async fn wait_for_entries(
 ///
 /// # Errors
 /// `55P03` if the wait ends earlier, and `40P01`.
-pub async fn wait_for_writers(session: &Session, tables: &[ObjectId], mut wait: Wait) -> Result<()> {
-    let catalog = session.shared.of_database(session.shared.catalog(true).await?, session.database.as_ref());
-    session.shared.database.wait_for_nodes().await;
-    let writers = conflicts(tables, Excluded::Writers, &catalog);
-    match wait_for_transactions(session, &writers, (tables, LockMode::Share), &mut wait).await? {
-        Waited::Ended(true) => Ok(()),
-        Waited::Ended(false) => {
-            super::records::revoke(CatalogSteps::of(session), &writers, Some(catalog.version)).await
+pub fn wait_for_writers<'f>(
+    session: &'f Session,
+    tables: &'f [ObjectId],
+    mut wait: Wait,
+) -> BoxFuture<'f, Result<()>> {
+    Box::pin(async move {
+        let catalog =
+            session.shared.of_database(session.shared.catalog(true).await?, session.database.as_ref());
+        session.shared.database.wait_for_nodes().await;
+        let writers = conflicts(tables, Excluded::Writers, &catalog);
+        match wait_for_transactions(session, &writers, (tables, LockMode::Share), &mut wait).await? {
+            Waited::Ended(true) => Ok(()),
+            Waited::Ended(false) => {
+                super::records::revoke(CatalogSteps::of(session), &writers, Some(catalog.version)).await
+            }
+            Waited::GaveUp => Err(not_available(tables[0], &catalog)),
+            Waited::Deadlocked => Err(deadlock()),
         }
-        Waited::GaveUp => Err(not_available(tables[0], &catalog)),
-        Waited::Deadlocked => Err(deadlock()),
-    }
+    })
 }

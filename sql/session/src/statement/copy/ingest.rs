@@ -70,7 +70,7 @@ pub(super) async fn finish_large_copy(session: &mut Session, copy: &CopyIn) -> R
 
 async fn switch_to_ingest(session: &mut Session, copy: &mut CopyIn) -> Result<()> {
     let before = copy.change.table.clone();
-    Box::pin(run_ddl(session, Definition::Rewrite(&before))).await?;
+    run_ddl(session, Definition::Rewrite(&before)).await?;
     let Table { id, rows, indexes, .. } = &*before;
     for index in std::iter::once(rows).chain(indexes) {
         session.transaction().store.discard(&index.keyspace).await?;

@@ -7,6 +7,7 @@ pub(crate) use refresh::{recompute_buckets, valid_buckets};
 use crate::natives::{Call, Native, Returns, optional, required};
 use crate::schema::ddl::{Definition, run_ddl};
 use crate::{Session, StatementResult};
+use futures_util::future::BoxFuture;
 use refresh::{Refresh, aggregate};
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Catalog, Mark, ObjectId};
@@ -82,7 +83,7 @@ async fn refresh_continuous_aggregate(call: Call<'_>) -> Result<Value> {
 /// Runs a refresh between the statement's transaction and a new one like it.
 async fn commit_and_refresh(session: &mut Session, refresh: Refresh) -> Result<()> {
     let modes = session.modes();
-    let mut done = Box::pin(session.commit()).await;
+    let mut done = session.commit().await;
     if done.is_ok() {
         session.routines.has_committed = true;
         done = refresh.run(session).await;
@@ -97,7 +98,7 @@ pub(crate) async fn create_and_refresh(session: &mut Session, ddl: &Ddl) -> Resu
         .require_own_transaction("CREATE MATERIALIZED VIEW ... WITH DATA")
         .map_err(|error| error.hint("Create the continuous aggregate WITH NO DATA, and refresh it later."))?;
     let known = session.transaction().ddl.created.len();
-    let answer = Box::pin(run_ddl(session, Definition::Statement(ddl))).await?;
+    let answer = run_ddl(session, Definition::Statement(ddl)).await?;
     let open = session.transaction();
     if let Some(&id) = open.ddl.created[known..].last().filter(|id| open.catalog.table(**id).is_some()) {
         commit_and_refresh(session, Refresh::new(id, Some(ALL_TIME), false)).await?;
@@ -111,15 +112,17 @@ pub fn continuous_interval(catalog: &Catalog) -> Option<i64> {
 }
 
 /// Merges the logs of all aggregates, so that they stay short without refreshes.
-pub async fn continuous_step(session: &mut Session) -> Result<()> {
-    let catalog = session.catalog(false).await?;
-    let mut outcome = Ok(());
-    for table in Vec::from_iter(catalog.marked_tables(Mark::Continuous)) {
-        if let Some(continuous) = &table.continuous {
-            outcome = outcome.and(merge_log(session, table.id, &continuous.log).await);
+pub fn continuous_step(session: &mut Session) -> BoxFuture<'_, Result<()>> {
+    Box::pin(async move {
+        let catalog = session.catalog(false).await?;
+        let mut outcome = Ok(());
+        for table in Vec::from_iter(catalog.marked_tables(Mark::Continuous)) {
+            if let Some(continuous) = &table.continuous {
+                outcome = outcome.and(merge_log(session, table.id, &continuous.log).await);
+            }
         }
-    }
-    outcome
+        outcome
+    })
 }
 
 async fn merge_log(session: &mut Session, id: ObjectId, log: &Arc<str>) -> Result<()> {

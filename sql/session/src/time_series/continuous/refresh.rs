@@ -157,7 +157,7 @@ impl Refresh {
             self.recompute(table, window, &mut state, session).await?;
         }
         state.save(&mut session.transaction().store).await?;
-        Box::pin(session.commit()).await.map(|()| self)
+        session.commit().await.map(|()| self)
     }
 
     fn next_range(&self, window: &Times, state: &LockedState) -> Option<Times> {
