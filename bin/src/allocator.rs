@@ -15,9 +15,10 @@ use trandb_runtime::memory::{Meter, SystemMeter, mapped_bytes};
 static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
 
 /// jemalloc's startup options. A background thread returns pages that have been unused for two seconds (by default, allocating threads do
-/// that after ten). Each thread's cache is garbage-collected after every MiB instead of every 64 KiB, which cost 3 % of a write.
+/// that after ten). Each thread's cache is garbage-collected after every MiB instead of every 64 KiB, which cost 3 % of a write. Each
+/// processor has one arena instead of four, so that a thread reuses more of what others have freed.
 const OPTIONS: &CStr =
-    c"background_thread:true,dirty_decay_ms:2000,muzzy_decay_ms:0,tcache_gc_incr_bytes:1048576";
+    c"background_thread:true,dirty_decay_ms:2000,muzzy_decay_ms:0,tcache_gc_incr_bytes:1048576,narenas_ratio:1";
 
 /// A C string in the layout that jemalloc expects.
 #[repr(transparent)]

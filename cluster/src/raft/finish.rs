@@ -155,6 +155,7 @@ impl Group {
         }
         self.raw.mut_store().applied = last;
         self.raw.advance_apply_to(last.index);
+        self.raw.mut_store().evict();
         if self.leads() && !self.membership().contains(self.options.me) {
             // Raft lets a removed leader continue, and panics when it next syncs or commits an entry.
             self.transfer_if_not_voter();

@@ -13,7 +13,7 @@ use std::collections::VecDeque;
 /// Bytes of entries cached in memory if the group has followers. For a follower that lags further, the leader reads from disk.
 const RECENT_BYTES_MAX: usize = 4 << 20;
 
-/// Number of entries kept in memory regardless of size, because they are about to be sent and applied.
+/// Number of entries kept in memory for followers regardless of size, because they are about to be sent.
 const RECENT_ENTRIES_MIN: usize = 8;
 
 /// Memory overhead of an entry, in addition to its data.
@@ -135,15 +135,20 @@ impl EntryLog {
         self.archived = self.archived.min(index);
     }
 
-    /// Records that the entries up to `id` can be read from the archive, and evicts old entries that are
-    /// already applied.
+    /// Records that the entries up to `id` can be read from the archive.
     pub(super) fn archived(&mut self, id: LogId) {
         if self.term_at(id.index) == Some(id.term) {
             self.archived = self.archived.max(id.index);
         }
+        self.evict();
+    }
+
+    /// Removes from memory the entries that are archived and applied, unless followers may soon need them.
+    pub(super) fn evict(&mut self) {
         let may_go = self.archived.min(self.applied.index);
-        let bytes_max = if self.membership.is_single() { 0 } else { RECENT_BYTES_MAX };
-        while self.recent_bytes > bytes_max && self.recent.len() > RECENT_ENTRIES_MIN {
+        let (bytes_max, entries_min) =
+            if self.membership.is_single() { (0, 0) } else { (RECENT_BYTES_MAX, RECENT_ENTRIES_MIN) };
+        while self.recent_bytes > bytes_max && self.recent.len() > entries_min {
             let Some(entry) = self.recent.pop_front_if(|entry| entry.index <= may_go) else { return };
             self.recent_bytes -= entry.data.len() + ENTRY_BYTES;
         }
@@ -273,5 +278,27 @@ impl Payload {
             EntryType::EntryNormal => Self::Command(entry.data.clone()),
             EntryType::EntryConfChange | EntryType::EntryConfChangeV2 => Self::Change(entry.data.clone()),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::ids::NodeId;
+
+    #[test]
+    fn applied_entries_stay_in_memory_only_for_followers() {
+        let kept = |voters: &[u64]| {
+            let mut log = EntryLog::new(LogId::default(), [], Box::new(NoArchive));
+            log.membership.voters.extend(voters.iter().copied().map(NodeId));
+            let id = |index| LogId { term: 1, index };
+            for index in 1..=20 {
+                log.append(&[Payload::Command(vec![0; 1 << 20].into()).into_entry(id(index))]);
+            }
+            log.applied = id(19);
+            log.archived(id(20));
+            log.recent.len()
+        };
+        assert_eq!([kept(&[1]), kept(&[1, 2, 3])], [1, RECENT_ENTRIES_MIN]);
     }
 }
