@@ -372,6 +372,28 @@ impl Admission<'_> {
         Ok(Some(Admitted { rules, user, requested }))
     }
 
+    /// Whether [`Self::admit_session_op`] would admit an operation on a keyspace, and neither charge nor audit it.
+    pub(crate) fn admits_unmetered(
+        self,
+        keyspace: KeyspaceId,
+        locks: bool,
+        context: &RequestContext,
+    ) -> bool {
+        if self.context.check_caught_up().is_err() {
+            return false;
+        }
+        let routes = self.context.routes.borrow();
+        let rules = routes.table.rules();
+        if rules.need_no_checks() {
+            return true;
+        }
+        let user = Authorizer::of(self.kv).user(rules, context);
+        rules.check(user, &Permission::SignedIn).is_ok()
+            && (!locks || rules.check_writable().is_ok())
+            && rules.keyspace(keyspace).is_none()
+            && user.and_then(|user| rules.about(user)).is_none_or(|(_, limits)| limits.rate().is_unlimited())
+    }
+
     /// Charges the size of the result of an admitted session operation to the rate limits, and audits it.
     pub(crate) fn finish_session_op(
         self,

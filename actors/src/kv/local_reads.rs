@@ -2,12 +2,12 @@
 //! holds a lease serves any timestamp.
 
 use super::leaders::Call;
-use super::memory::value_bytes;
-use super::{KvClient, restore};
+use super::{KvClient, restore_value};
 use crate::mailboxes::{LeaderResponse, PartitionMessage, WaitingCaller};
 use crate::partition::step;
 use std::slice::from_ref;
 use trandb_backend::RequestContext;
+use trandb_cluster::compression::Compression;
 use trandb_cluster::keyspace::Placement;
 use trandb_cluster::partition::PartitionState;
 use trandb_cluster::wire::{KeyOp, KeyResult, Message, RangePage, RangeScan, TraceContext, Versioned};
@@ -22,19 +22,51 @@ impl KvClient {
         if let Some(at) = *at {
             self.check_readable(key.keyspace(), at).ok().filter(|()| self.is_known_past(at))?;
         }
-        let mut result =
-            self.read_local(self.partition_of(key)?, from_ref(get), context.trace.as_ref())?.pop()?;
-        restore(key.keyspace(), &mut result);
-        self.check_headroom(value_bytes(&result)).ok()?;
-        match result {
-            // Only the oracle knows whether the latest value has expired.
-            Ok(KeyResult::Value(found))
-                if at.is_some() || found.as_ref().is_none_or(|found| found.ends.is_none()) =>
-            {
-                Some(found)
+        let mut result = None;
+        self.get_all_local(from_ref(get), context.trace.as_ref(), |found| result = found)?;
+        Some(result)
+    }
+
+    /// Visits the results of gets whose timestamps are not in the future. None, perhaps after some of them, unless one replica on this node
+    /// can answer all at once.
+    pub(crate) fn get_all_local(
+        &self,
+        gets: &[KeyOp],
+        trace: Option<&TraceContext>,
+        mut visit: impl FnMut(Option<Versioned>),
+    ) -> Option<()> {
+        let partition = self.common_partition(gets.iter().map(KeyOp::key))?;
+        let (mut visited, mut bytes, mut is_usable) = (gets.iter(), 0, true);
+        let visit = |mut found: Option<Versioned>| {
+            if let (Some(KeyOp::Get { key, at }), Some(found)) = (visited.next(), &mut found) {
+                // Only the oracle knows whether the latest value has expired.
+                is_usable &=
+                    (at.is_some() || found.ends.is_none()) && restore_value(key.keyspace(), found).is_ok();
+                bytes += found.value.len();
             }
-            _ => None,
+            visit(found);
+        };
+        // Decompression must not delay the partition's next turn.
+        if gets.iter().all(|get| get.key().keyspace().compression() == Compression::None) {
+            self.at_local_replica(partition, gets, trace, |core| core.visit_values(gets, visit))?;
+        } else {
+            let mut stored = Vec::with_capacity(gets.len());
+            self.at_local_replica(partition, gets, trace, |core| {
+                core.visit_values(gets, |it| stored.push(it))
+            })?;
+            stored.into_iter().for_each(visit);
         }
+        self.check_headroom(bytes).ok().filter(|()| is_usable)
+    }
+
+    /// The partition of some keys, if they all have the same one.
+    pub(crate) fn common_partition<'k>(
+        &self,
+        keys: impl Iterator<Item = &'k EncodedKey>,
+    ) -> Option<PartitionId> {
+        let routes = self.context.routes.borrow();
+        let mut partitions = keys.map(|key| routes.table.partition_of(key));
+        partitions.next()?.filter(|first| partitions.all(|other| other == Some(*first)))
     }
 
     /// See [`trandb_backend::RemoteSql::token_snapshot`].
@@ -68,13 +100,24 @@ impl KvClient {
         ops: &[KeyOp],
         trace: Option<&TraceContext>,
     ) -> Option<Vec<Result<KeyResult, Error>>> {
+        self.at_local_replica(partition, ops, trace, |core| core.answer_keys(ops))
+    }
+
+    /// Runs `read` on this node's replica, if that can serve these reads without waiting.
+    fn at_local_replica<T>(
+        &self,
+        partition: PartitionId,
+        ops: &[KeyOp],
+        trace: Option<&TraceContext>,
+        read: impl FnOnce(&Replica<WaitingCaller>) -> Option<T>,
+    ) -> Option<T> {
         let context = &self.context;
         let replica = context.replicas.get(partition)?;
         let leads = context.leader(partition) == Some(context.node);
         let (now, lease) = (context.time.now(), context.granted_lease());
-        let found = replica.core_now(|core| match leads {
-            true => core.read_inline(ops, now, lease),
-            false => core.past_keys(ops),
+        let found = replica.core_now(|core| {
+            let may = if leads { core.may_read_inline(ops, now, lease) } else { core.holds_past_keys(ops) };
+            may.then(|| read(core))?
         })??;
         drop(step("partition read", trace, context.node, partition));
         if leads {

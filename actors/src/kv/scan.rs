@@ -14,7 +14,7 @@ use trandb_cluster::cursor::Position;
 use trandb_cluster::limits::{SCAN_PAGE_BYTES_MAX, SCAN_PAGE_ENTRIES_DEFAULT, SCAN_PAGE_ENTRIES_MAX};
 use trandb_cluster::partition::PartitionState;
 use trandb_cluster::reshape::is_moved;
-use trandb_cluster::wire::{Entry, KeyOp, PackedPage, Page, RangePage, RangeScan, ScanRequest};
+use trandb_cluster::wire::{Entry, KeyOp, PackedPage, Page, RangePage, RangeScan, ScanRequest, TraceContext};
 use trandb_cluster::{EncodedKey, Epoch, Error, KeyspaceId, NodeId, PartitionId, Timestamp, compression};
 use trandb_coordinator::KeyRange;
 use trandb_replica::keyspace_dropped;
@@ -60,10 +60,7 @@ impl KvClient {
         let (at, keyspace) = (scan.at?, self.keyspace(scan.keyspace.as_deref()).ok()?);
         let range = KeyRange::of(scan, keyspace).ok()?;
         let [partition] = range.partitions(&self.context.routes.borrow().table)[..] else { return None };
-        if keyspace.compression() != Compression::None
-            || range.is_reverse
-            || !self.is_known_past(at) && at > self.context.timestamps_now(1)?
-        {
+        if range.is_reverse || !self.is_known_past(at) && at > self.context.timestamps_now(1)? {
             return None;
         }
         self.check_readable(keyspace, at).ok()?;
@@ -76,7 +73,30 @@ impl KvClient {
             keys_only: false,
             is_reverse: false,
         };
-        let page = self.scan_local(partition, &part, context.trace.as_ref(), PartitionState::scan_packed)?;
+        self.scan_packed_at(partition, &part, context.trace.as_ref())
+    }
+
+    /// The first page of a range, if one replica on this node has all its keys and can read it at once. Its snapshot is not in the future.
+    pub(crate) fn scan_whole_local(&self, scan: &RangeScan) -> Option<PackedPage> {
+        let partition = {
+            let table = &self.context.routes.borrow().table;
+            let [only] = table.map().partitions_in(&scan.start, scan.end.as_ref()?)[..] else { return None };
+            (!table.is_forgotten(scan.start.keyspace())).then_some(only)?
+        };
+        self.scan_packed_at(partition, scan, None)
+            .filter(|page| self.check_headroom(page.bytes.len()).is_ok())
+    }
+
+    fn scan_packed_at(
+        &self,
+        partition: PartitionId,
+        scan: &RangeScan,
+        trace: Option<&TraceContext>,
+    ) -> Option<PackedPage> {
+        if scan.start.keyspace().compression() != Compression::None {
+            return None;
+        }
+        let page = self.scan_local(partition, scan, trace, PartitionState::scan_packed)?;
         self.context.stats.gauges.scanned(1);
         Some(page)
     }

@@ -177,6 +177,27 @@ impl OpenTransaction {
         (ClusterStorage { kv: &self.kv, request, keyspaces: &mut self.keyspaces }, &mut self.core)
     }
 
+    /// Runs an operation of an SQL session that does not wait, unless a spill must precede it.
+    pub(super) fn run_local<T>(
+        &mut self,
+        request: &RequestContext,
+        operation: impl FnOnce(&mut ClusterStorage<'_>, &mut Coordinator) -> Option<T>,
+    ) -> Option<T> {
+        if self
+            .spiller
+            .as_ref()
+            .is_some_and(|spiller| spiller.is_due(&self.kv, &self.core, self.memory.as_ref()))
+        {
+            return None;
+        }
+        let (mut storage, core) = self.parts(request);
+        let result = operation(&mut storage, core);
+        if let Some(memory) = &mut self.memory {
+            memory.set(self.core.bytes());
+        }
+        result
+    }
+
     /// Follows an operation of an SQL session.
     pub(super) async fn finish_sql<T>(
         &mut self,

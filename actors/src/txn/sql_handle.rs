@@ -4,6 +4,7 @@ use super::Txns;
 use super::actor::{Begun, Slot, begin};
 use super::locks::{Locks, Siblings};
 use super::open::OpenTransaction;
+use super::storage::ClusterStorage;
 use crate::access::{Admission, SqlAccess};
 use crate::context::{Handle, TxnStatus};
 use crate::kv::KvClient;
@@ -11,18 +12,20 @@ use crate::mailboxes::{TxnAction, TxnMessage};
 use bytes::Bytes;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 use tokio::sync::MutexGuard;
+use tokio::task::coop::poll_proceed;
 use tokio::time::{Instant, sleep};
-use trandb_api::boxed;
 use trandb_api::txn::{
     BeginOptions, CommitCondition, CommitOptions, Control, LockMode, LockRequest, LockResult, Mutation, Page,
     Pending, Range, ReadMode, ScanKind, Transaction, Values,
 };
+use trandb_api::{Immediate, boxed};
 use trandb_backend::{REQUEST_MAX, RETRY_PAUSE, RequestContext};
-use trandb_cluster::txn::{TxnOutcome, TxnRequest};
+use trandb_cluster::txn::{Coordinator, TxnOutcome, TxnRequest};
 use trandb_cluster::{Error, ErrorCode, Timestamp, TxnId};
-use trandb_coordinator::sql;
+use trandb_coordinator::{local, sql};
 use trandb_runtime::telemetry::current_trace_context;
 
 /// How much longer a commit may take for each row or entry of an index that was written.
@@ -187,25 +190,51 @@ impl SqlHandle {
 
     /// Takes the coordinator's state for one operation.
     async fn lock_slot(&self) -> Result<MutexGuard<'_, Option<OpenTransaction>>, Error> {
-        if !self.is_open() {
-            return Err(self.ended());
-        }
-        let mut slot = self.slot.lock().await;
-        let open = slot.as_mut().filter(|open| open.txn() == self.txn).ok_or_else(|| self.ended())?;
+        let mut slot = if self.is_open() { self.slot.lock().await } else { return Err(self.ended()) };
+        self.enter(&mut slot).ok_or_else(|| self.ended())?;
+        Ok(slot)
+    }
+
+    /// Returns the transaction in a slot for an operation, unless it has ended.
+    fn enter<'s>(&self, slot: &'s mut Option<OpenTransaction>) -> Option<&'s mut OpenTransaction> {
+        let open = slot.as_mut().filter(|open| open.txn() == self.txn)?;
         if self.is_new_statement.load(Ordering::Relaxed) {
             self.is_new_statement.store(false, Ordering::Relaxed);
             open.begin_statement();
         }
-        Ok(slot)
+        Some(open)
+    }
+
+    /// Copies what the session asks for between operations.
+    fn leave(&self, open: &OpenTransaction) {
+        self.has_reused_values.store(open.core.has_reused_values(), Ordering::Relaxed);
+        self.has_predecessors.store(open.core.has_predecessors(), Ordering::Relaxed);
+    }
+
+    /// Attempts an operation of [`local`]. A traced statement, and a task that must yield, take the general form.
+    fn run_local<T>(
+        &self,
+        operation: impl FnOnce(&mut ClusterStorage<'_>, &mut Coordinator) -> Option<T>,
+    ) -> Option<T> {
+        if !self.is_open() || current_trace_context().is_some_and(|trace| trace.sampled) {
+            return None;
+        }
+        let Poll::Ready(budget) = poll_proceed(&mut Context::from_waker(Waker::noop())) else { return None };
+        let mut slot = self.slot.try_lock().ok()?;
+        let open = self.enter(&mut slot)?;
+        let result = open.run_local(&self.first_request, operation);
+        self.leave(open);
+        if self.handle.is_dead() {
+            // Its supervisor may have released its locks before this operation took one.
+            Locks::of(&self.kv).release_locks(self.txn);
+            return None;
+        }
+        result.inspect(|_| budget.made_progress())
     }
 
     /// Ends the transaction if the operation has lost a conflict.
     async fn unlock_slot(&self, mut slot: MutexGuard<'_, Option<OpenTransaction>>) {
-        let has_reused_values = slot.as_ref().is_some_and(|open| open.core.has_reused_values());
-        self.has_reused_values.store(has_reused_values, Ordering::Relaxed);
-        if let Some(open) = slot.as_ref() {
-            self.has_predecessors.store(open.core.has_predecessors(), Ordering::Relaxed);
-        }
+        slot.iter().for_each(|open| self.leave(open));
         let releases = OpenTransaction::end_if_lost(&mut slot).await;
         if self.handle.is_dead() {
             // Its supervisor may have released its locks before this operation took one.
@@ -271,25 +300,45 @@ impl Transaction for SqlHandle {
         keyspace: &'a str,
         keys: &'a [Bytes],
         mode: ReadMode,
-    ) -> Pending<'a, Result<Values, Error>> {
-        let access = SqlAccess::Read(keyspace, keys);
-        run!(self, access, may_spill: true, |storage, core| sql::read(storage, core, (keyspace, keys), mode))
+    ) -> Immediate<'a, Result<Values, Error>> {
+        if let Some(values) =
+            self.run_local(|storage, core| local::read(storage, core, (keyspace, keys), mode))
+        {
+            return Immediate::Ready(Some(Ok(values)));
+        }
+        let (access, keys) = (SqlAccess::Read(keyspace, keys), (keyspace, keys));
+        Immediate::Waiting(
+            run!(self, access, may_spill: true, |storage, core| sql::read(storage, core, keys, mode)),
+        )
     }
 
     fn scan<'a>(
         &'a mut self,
         range: &'a Range,
         kind: ScanKind,
-    ) -> Pending<'a, Result<(Page, Timestamp), Error>> {
-        run!(self, SqlAccess::Scan(range), may_spill: true, |storage, core| sql::scan(storage, core, range, kind))
+    ) -> Immediate<'a, Result<(Page, Timestamp), Error>> {
+        if let Some(page) = self.run_local(|storage, core| local::scan(storage, core, range, kind)) {
+            return Immediate::Ready(Some(Ok(page)));
+        }
+        let access = SqlAccess::Scan(range);
+        Immediate::Waiting(
+            run!(self, access, may_spill: true, |storage, core| sql::scan(storage, core, range, kind)),
+        )
     }
 
     fn lock<'a>(
         &'a mut self,
         request: LockRequest<'a>,
         siblings: &'a [TxnId],
-    ) -> Pending<'a, Result<LockResult, Error>> {
-        run!(self, SqlAccess::Lock(request), may_spill: true, |storage, core| async {
+    ) -> Immediate<'a, Result<LockResult, Error>> {
+        let locked = self.run_local(|storage, core| {
+            core.is_pipelined = self.is_pipelined;
+            local::lock(storage, core, request)
+        });
+        if let Some(result) = locked {
+            return Immediate::Ready(Some(Ok(result)));
+        }
+        Immediate::Waiting(run!(self, SqlAccess::Lock(request), may_spill: true, |storage, core| async {
             core.is_pipelined = self.is_pipelined;
             let _siblings = Siblings::of(&self.kv.context, self.txn, siblings);
             tokio::select! {
@@ -297,7 +346,7 @@ impl Transaction for SqlHandle {
                 result = sql::lock(storage, core, request) => result,
                 never = self.interrupt(request.wait()) => match never {},
             }
-        })
+        }))
     }
 
     fn set_pipelined(&mut self, is_pipelined: bool) {

@@ -3,16 +3,21 @@
 use super::commit::Failed;
 use super::locks::Locks;
 use super::spill::read_spilled;
+use crate::access::Admission;
 use crate::kv::KvClient;
 use bytes::Bytes;
 use std::collections::BTreeMap;
+use std::slice::from_ref;
 use std::sync::Arc;
 use trandb_backend::RequestContext;
 use trandb_cluster::table::RoutingTable;
 use trandb_cluster::times::Lifetime;
-use trandb_cluster::txn::{Coordinator, KeyLockRequest, LockMode, LockReply, SpillPage, SpillRead};
-use trandb_cluster::wire::{Page, Versioned};
+use trandb_cluster::txn::{
+    Coordinator, KeyLock, KeyLockRequest, LockMode, LockReply, LockedValue, SpillPage, SpillRead,
+};
+use trandb_cluster::wire::{KeyOp, PackedPage, Page, RangeScan, Versioned};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, KeyspaceId, Timestamp, TxnId};
+use trandb_coordinator::local::LocalStorage;
 use trandb_coordinator::{KeyRange, Storage};
 
 /// The keyspaces of a transaction's snapshot. A keyspace that was dropped and created again has the same name but other contents, so
@@ -58,6 +63,24 @@ pub(super) struct ClusterStorage<'a> {
 }
 
 impl ClusterStorage<'_> {
+    /// Resolves a keyspace's name. `on_dropped` gets the error if that is no longer the keyspace of the snapshot.
+    fn resolve(&mut self, name: Option<&str>, on_dropped: fn(&Error)) -> Result<KeyspaceId, Error> {
+        let is_unchanged = |at_begin| Arc::ptr_eq(at_begin, &self.kv.context.routes.borrow().table);
+        let current = self.kv.keyspace(name)?;
+        if let Some(name) = name.filter(|_| !self.keyspaces.at_begin.as_ref().is_some_and(is_unchanged)) {
+            self.keyspaces.check(name, current).inspect_err(on_dropped)?;
+        }
+        if let Some(at) = self.keyspaces.past {
+            self.kv.check_readable(current, at)?;
+        }
+        Ok(current)
+    }
+
+    /// Raises the floor of a lock request. In an idle partition, a long transaction would otherwise be validated from its start.
+    fn recent_floor(&self, floor: Timestamp) -> Timestamp {
+        floor.max(self.kv.context.time.recent_timestamp().unwrap_or_default())
+    }
+
     /// See [`Transaction::validate_early`](trandb_api::txn::Transaction::validate_early).
     pub(super) fn validate_early(&self, core: &Coordinator) -> Result<(), Error> {
         let (context, table) = (&self.kv.context, self.kv.context.routing_table());
@@ -82,15 +105,7 @@ fn count_conflict(cause: &'static str, error: &Error) {
 
 impl Storage for ClusterStorage<'_> {
     fn keyspace(&mut self, name: Option<&str>) -> Result<KeyspaceId, Error> {
-        let is_unchanged = |at_begin| Arc::ptr_eq(at_begin, &self.kv.context.routes.borrow().table);
-        let current = self.kv.keyspace(name)?;
-        if let Some(name) = name.filter(|_| !self.keyspaces.at_begin.as_ref().is_some_and(is_unchanged)) {
-            self.keyspaces.check(name, current).inspect_err(|error| count_conflict("dropped", error))?;
-        }
-        if let Some(at) = self.keyspaces.past {
-            self.kv.check_readable(current, at)?;
-        }
-        Ok(current)
+        self.resolve(name, |error| count_conflict("dropped", error))
     }
 
     async fn admit(&mut self, key: &EncodedKey, value: &Bytes, is_spilled: bool) -> Result<(), Error> {
@@ -144,9 +159,7 @@ impl Storage for ClusterStorage<'_> {
     }
 
     async fn lock(&mut self, mut request: KeyLockRequest) -> Result<LockReply, Error> {
-        // In an idle partition, a long transaction would otherwise be validated from its start.
-        let context = &self.kv.context;
-        request.floor = request.floor.max(context.time.recent_timestamp().unwrap_or_default());
+        request.floor = self.recent_floor(request.floor);
         let reply = Locks::of(self.kv).lock_keys(request, self.request).await;
         reply.inspect_err(|error| {
             count_conflict(if error.is_deadlock() { "deadlock" } else { "too_old" }, error)
@@ -158,5 +171,28 @@ impl Storage for ClusterStorage<'_> {
             Locks::of(self.kv).forget_blockers(txn);
         }
         Locks::of(self.kv).lower_locks(txn, keys, self.request).await;
+    }
+}
+
+impl LocalStorage for ClusterStorage<'_> {
+    fn admitted_keyspace(&mut self, name: &str, locks: bool) -> Option<KeyspaceId> {
+        let keyspace = self.resolve(Some(name), |_| {}).ok()?;
+        Admission::of(self.kv).admits_unmetered(keyspace, locks, self.request).then_some(keyspace)
+    }
+
+    fn local_timestamp(&mut self) -> Option<Timestamp> {
+        self.kv.timestamp_now()
+    }
+
+    fn read_local(&mut self, gets: &[KeyOp], visit: impl FnMut(Option<Versioned>)) -> Option<()> {
+        self.kv.get_all_local(gets, None, visit)
+    }
+
+    fn scan_local(&mut self, scan: &RangeScan) -> Option<PackedPage> {
+        self.kv.scan_whole_local(scan)
+    }
+
+    fn lock_local(&mut self, txn: TxnId, floor: Timestamp, lock: &KeyLock) -> Option<LockedValue> {
+        Locks::of(self.kv).lock_local(txn, self.recent_floor(floor), from_ref(lock))?.keys.pop()?.found
     }
 }

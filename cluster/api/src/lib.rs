@@ -18,7 +18,7 @@ pub mod timestamp;
 pub mod txn;
 
 pub use error::{Error, ErrorCode};
-pub use future::boxed;
+pub use future::{Immediate, boxed};
 pub use ids::{ClusterId, Epoch, InstanceId, NodeId, PartitionId};
 pub use lifetime::{Lifetime, TTL_MS_MAX};
 pub use reason::{ABORTED_BY_INQUIRY, AbortCause, Reason, SlotRefusal};

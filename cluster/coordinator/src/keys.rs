@@ -60,6 +60,39 @@ pub(super) async fn take_due_check_time(
     Ok(())
 }
 
+/// The time at which committed values are read.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum ReadTime {
+    /// The latest version needs no timestamp.
+    Latest,
+    /// A new timestamp is due.
+    New,
+    /// That of [`time_of`].
+    Known,
+}
+
+impl ReadTime {
+    pub(super) fn of<'k>(
+        core: &Coordinator,
+        mut keys: impl ExactSizeIterator<Item = &'k EncodedKey>,
+        mode: ReadMode,
+    ) -> Self {
+        if mode == ReadMode::Latest && keys.len() == 1 && !core.has_one_snapshot() {
+            return Self::Latest;
+        }
+        let is_due = match mode.is_at_snapshot() {
+            true => core.needs_snapshot() && !keys.all(|key| core.has_seen(key)),
+            false => core.needs_check_time(),
+        };
+        if is_due { Self::New } else { Self::Known }
+    }
+}
+
+/// The timestamp of a statement's reads in a mode.
+pub(super) fn time_of(core: &Coordinator, mode: ReadMode) -> Timestamp {
+    if mode.is_at_snapshot() { core.read_at() } else { core.checks_at() }
+}
+
 /// Reads keys as the transaction sees them.
 pub(super) async fn get_all(
     storage: &mut impl Storage,
@@ -68,33 +101,28 @@ pub(super) async fn get_all(
     mode: ReadMode,
 ) -> Result<Vec<Option<Versioned>>, Error> {
     load_spilled(storage, core, keys, |key| key).await?;
-    let is_constraint = !mode.is_at_snapshot();
-    let time_of = |core: &Coordinator| if is_constraint { core.checks_at() } else { core.read_at() };
     let others: Vec<EncodedKey> = keys.iter().filter(|key| core.own(key).is_none()).cloned().collect();
-    let is_due = match is_constraint {
-        true => core.needs_check_time(),
-        false => core.needs_snapshot() && !others.iter().all(|key| core.has_seen(key)),
-    };
-    let is_latest = mode == ReadMode::Latest && others.len() == 1 && !core.has_one_snapshot();
-    if (is_due || is_latest) && !others.is_empty() {
+    let time = ReadTime::of(core, others.iter(), mode);
+    if time != ReadTime::Known && !others.is_empty() {
         predecessors::wait_to_read(storage, core).await?;
     }
-    let found = if others.is_empty() {
-        if mode == ReadMode::Checked {
-            take_due_check_time(storage, core).await?;
+    let found = match time {
+        _ if others.is_empty() => {
+            if mode == ReadMode::Checked {
+                take_due_check_time(storage, core).await?;
+            }
+            Vec::new()
         }
-        Vec::new()
-    } else if is_latest {
-        storage.read_latest(others).await?
-    } else if !is_due {
-        read_at(storage, core, others, time_of(core)).await?
-    } else {
-        let (at, found) = Box::pin(storage.read_now(others)).await?;
-        core.set_check_time(at);
-        found
+        ReadTime::Latest => storage.read_latest(others).await?,
+        ReadTime::Known => read_at(storage, core, others, time_of(core, mode)).await?,
+        ReadTime::New => {
+            let (at, found) = Box::pin(storage.read_now(others)).await?;
+            core.set_check_time(at);
+            found
+        }
     };
 
-    let (at, mut found) = (time_of(core), found.into_iter());
+    let (at, mut found) = (time_of(core, mode), found.into_iter());
     let mut values = Vec::with_capacity(keys.len());
     for key in keys {
         let at = core.get_at(key, at);

@@ -9,12 +9,14 @@
 //! native clients ─▶ native ─┘
 //! ```
 //!
-//! Read [`sql`] first, which has one function for each operation of a [`Transaction`](trandb_api::txn::Transaction).
+//! Read [`sql`] first, which has one function for each operation of a [`Transaction`](trandb_api::txn::Transaction). [`local`] has the forms of
+//! those that need not wait.
 
 pub mod batch;
 #[cfg(test)]
 mod isolation_tests;
 mod keys;
+pub mod local;
 mod locks;
 #[cfg(any(test, feature = "in-memory"))]
 pub mod memory;

@@ -23,6 +23,19 @@ pub(super) fn waiting(core: &Coordinator, limit: Duration) -> WhenBusy {
     }
 }
 
+/// Records that a lock is about to be requested, and returns what its leader needs to know.
+pub(super) fn key_lock(
+    core: &mut Coordinator,
+    (key, mode, keep): &Wanted,
+    may_be_early: bool,
+) -> Result<KeyLock, Error> {
+    core.record_lock_request(key)?;
+    // The leader does not know the transaction's writes.
+    let keep = if core.own(key).is_some() { Keep::All } else { *keep };
+    let accepts_pending = may_be_early && core.accepts_pending(key, *mode, keep);
+    Ok(KeyLock { keep, accepts_pending, ..KeyLock::new(key.clone(), *mode, core.lock_of(key)) })
+}
+
 async fn request(
     storage: &mut impl Storage,
     core: &mut Coordinator,
@@ -36,16 +49,8 @@ async fn request(
     let mut may_be_early = wanted.len() <= core.pending_capacity();
     loop {
         let mut keys = Vec::with_capacity(wanted.len());
-        for (key, mode, keep) in wanted {
-            core.record_lock_request(key)?;
-            // The leader does not know the transaction's writes.
-            let keep = if core.own(key).is_some() { Keep::All } else { *keep };
-            let accepts_pending = may_be_early && core.accepts_pending(key, *mode, keep);
-            keys.push(KeyLock {
-                keep,
-                accepts_pending,
-                ..KeyLock::new(key.clone(), *mode, core.lock_of(key))
-            });
+        for wanted in wanted {
+            keys.push(key_lock(core, wanted, may_be_early)?);
         }
         let (txn, floor, condition) = (core.txn(), core.checks_at(), condition.clone());
         let reply = storage.lock(KeyLockRequest { txn, floor, keys, when_busy, condition }).await?;
@@ -66,7 +71,7 @@ fn may_miss_writes(core: &Coordinator, reply: &LockReply) -> bool {
 }
 
 /// Records a lock and its value. Returns the value as the transaction sees it, and whether the lock is wanted.
-fn record(
+pub(super) fn record(
     core: &mut Coordinator,
     (key, mode, keep): &Wanted,
     found: &LockedValue,

@@ -132,9 +132,14 @@ pub fn scan_request(range: &Range) -> ScanRequest {
 
 /// A page without its versions, and with a key instead of its cursor.
 pub fn page_of(page: wire::Page, is_reverse: bool) -> Page {
-    let last = page.cursor.and(page.entries.last()).map(|entry| entry.key.clone());
-    let next = last.map(|last| if is_reverse { last } else { [&last[..], &[0]].concat().into() });
     let entries = page.entries.into_iter().map(|entry| (entry.key, entry.value)).collect();
+    page_with(entries, page.cursor.is_some(), is_reverse)
+}
+
+pub(super) fn page_with(entries: Vec<(Bytes, Bytes)>, has_more: bool, is_reverse: bool) -> Page {
+    let last = entries.last().filter(|_| has_more);
+    let next =
+        last.map(|(last, _)| if is_reverse { last.clone() } else { [&last[..], &[0]].concat().into() });
     Page { entries, next }
 }
 

@@ -24,10 +24,7 @@ pub(super) async fn page(
     if known_at.is_none() {
         predecessors::wait_to_read(storage, core).await?;
     }
-    let limit = match scan.limit as usize {
-        0 => SCAN_PAGE_ENTRIES_DEFAULT,
-        limit => limit.min(SCAN_PAGE_ENTRIES_MAX),
-    };
+    let limit = page_limit(scan.limit as usize);
 
     let (mut unread, mut fetch) = (range.clone(), limit);
     let (at, entries, has_more) = loop {
@@ -65,13 +62,26 @@ pub(super) async fn page(
         Some(last) => range.split_after(last).0,
         None => range,
     };
-    match mode {
-        ReadMode::Checked => core.check_range(start, end, at)?,
-        ReadMode::Current | ReadMode::Snapshot | ReadMode::Latest => {
-            core.record_range_read(start, end, at)?
-        }
-    }
+    record_page(core, (start, end), at, mode)?;
     Ok(Page { cursor, entries, at })
+}
+
+/// The most entries of a page for which so many were requested.
+pub(super) fn page_limit(requested: usize) -> usize {
+    if requested == 0 { SCAN_PAGE_ENTRIES_DEFAULT } else { requested.min(SCAN_PAGE_ENTRIES_MAX) }
+}
+
+/// Records the range that a page covers.
+pub(super) fn record_page(
+    core: &mut Coordinator,
+    (start, end): (EncodedKey, EncodedKey),
+    at: Timestamp,
+    mode: ReadMode,
+) -> Result<(), Error> {
+    match mode {
+        ReadMode::Checked => core.check_range(start, end, at),
+        ReadMode::Current | ReadMode::Snapshot | ReadMode::Latest => core.record_range_read(start, end, at),
+    }
 }
 
 /// Applies the spilled writes to the first committed entries of a range. A page comes with its last covered key, unless it reaches the
@@ -106,7 +116,7 @@ async fn with_spilled(
 
 /// The time at which a page is read; none if a new timestamp is due. A cursor carries that of its first page, which must have been a time of
 /// this transaction.
-fn read_time(
+pub(super) fn read_time(
     core: &Coordinator,
     cursor: Option<Timestamp>,
     mode: ReadMode,

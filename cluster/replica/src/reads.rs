@@ -323,8 +323,8 @@ impl<C: Caller> Replica<C> {
         })
     }
 
-    /// The results of reads, if all are in memory.
-    fn answer_keys(&self, ops: &[KeyOp]) -> Option<Vec<Result<KeyResult, Error>>> {
+    /// The results of reads that need no wait, if all are in memory.
+    pub fn answer_keys(&self, ops: &[KeyOp]) -> Option<Vec<Result<KeyResult, Error>>> {
         self.state.prefetch(ops.iter().map(KeyOp::key));
         let mut results = Vec::with_capacity(ops.len());
         for op in ops {
@@ -371,13 +371,28 @@ impl<C: Caller> Replica<C> {
         now: Duration,
         lease: Duration,
     ) -> Option<Vec<Result<KeyResult, Error>>> {
+        self.may_read_inline(ops, now, lease).then(|| self.answer_keys(ops))?
+    }
+
+    /// Whether this leader can serve reads without a turn.
+    pub fn may_read_inline(&self, ops: &[KeyOp], now: Duration, lease: Duration) -> bool {
         let is_clear = |op: &KeyOp| {
             !op.is_write() && self.state.intent(op.key()).is_none_or(|by| self.is_decided(op.key(), by.txn))
         };
         let may = ops.iter().all(is_clear)
             && self.leads_with_lease(now, lease)
             && !self.keys_await_writes(ops, self.writes.horizon(), now);
-        (may || self.are_keys_closed(ops)).then(|| self.answer_keys(ops))?
+        may || self.are_keys_closed(ops)
+    }
+
+    /// Visits the results of gets that need no wait. None once one has failed, or is not in memory.
+    pub fn visit_values(&self, gets: &[KeyOp], mut visit: impl FnMut(Option<Versioned>)) -> Option<()> {
+        self.state.prefetch(gets.iter().map(KeyOp::key));
+        for get in gets {
+            let Ok(Ok(KeyResult::Value(found))) = self.answer_key(get) else { return None };
+            visit(found);
+        }
+        Some(())
     }
 
     /// The state, if this leader can answer a scan at its snapshot without waiting.

@@ -68,20 +68,19 @@ impl PartitionState {
 
     /// The same page without versions and keyspace prefixes. Values are as they are stored.
     pub fn scan_packed(&self, scan: &RangeScan) -> Option<PackedPage> {
-        let (mut page, prefix) =
-            (PackedPage::default(), EncodedKey::from_parts(scan.start.keyspace(), b"").as_bytes().len());
         let limit = scan.limit as usize;
+        let mut page = PackedPage::default();
         let more = self.visit(scan, &mut Budget::of(scan), |key, version| {
-            let value = version.value.as_deref().unwrap_or_default();
-            if page.ends.len() == PREFETCHED_KEYS {
-                page.bytes
-                    .reserve((page.bytes.len() * (limit / PREFETCHED_KEYS + 1)).min(scan.bytes_max as usize));
-                page.ends.reserve(limit);
+            let (key, value) =
+                (&key[EncodedKey::KEYSPACE_BYTES..], version.value.as_deref().unwrap_or_default());
+            // The first entry predicts the size of a short page, and the first few predict that of a full one.
+            if matches!(page.ends.len(), 0 | PREFETCHED_KEYS) {
+                let count = if page.ends.is_empty() { limit.min(PREFETCHED_KEYS) } else { limit };
+                let each = (page.bytes.len() / PREFETCHED_KEYS).max(key.len() + value.len());
+                page.bytes.reserve((count * (each + each / 8)).min(scan.bytes_max as usize));
+                page.ends.reserve(count);
             }
-            page.bytes.extend_from_slice(&key[prefix..]);
-            let key_end = page.bytes.len();
-            page.bytes.extend_from_slice(value);
-            page.ends.push([key_end, page.bytes.len()]);
+            page.push(key, value);
         });
         Some(PackedPage { more: more.ok()?, ..page })
     }

@@ -203,7 +203,7 @@ impl Schema<'_> {
         }
 
         for keys in rest.chunks(KEYS_PER_REQUEST) {
-            let found = self.store.get_all(keyspace, keys.to_vec(), parents.read_mode).await?;
+            let found = self.store.get_all(keyspace, keys, parents.read_mode).await?;
             spend(keys.len() * STEP)?;
             parents.wanted.extend(
                 keys.iter().zip(found).filter(|(_, found)| found.is_none()).map(|(key, _)| key.clone()),

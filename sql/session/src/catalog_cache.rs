@@ -216,7 +216,7 @@ impl Shared {
             .database
             .begin(Begin { read_only: true, read_scope: Some(ReadScope::Key), ..Begin::default() })
             .await?;
-        let values = store.get_all(&CATALOG.into(), keys, ReadMode::Snapshot).await;
+        let values = store.get_all(&CATALOG.into(), &keys, ReadMode::Snapshot).await;
         store.abort().await;
         let mut values = values?;
         let announced = Announcement::pending(values.pop().flatten(), known.version)?.map(Arc::new);
@@ -245,7 +245,7 @@ impl Shared {
         let known_version = known.version;
         let found = async {
             let keys = vec![VERSION.into(), ANNOUNCED.into()];
-            let mut values = store.get_all(&CATALOG.into(), keys, ReadMode::Snapshot).await?;
+            let mut values = store.get_all(&CATALOG.into(), &keys, ReadMode::Snapshot).await?;
             let version = counter_value(values[0].as_deref())?;
             let announced = Announcement::pending(values.pop().flatten(), version)?.map(Arc::new);
             let catalog =

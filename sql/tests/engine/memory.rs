@@ -281,8 +281,8 @@ impl SnapshotReader for Reader {
         ready(Ok(self.timestamp()))
     }
 
-    fn get<'a>(&'a mut self, keyspace: &'a str, key: Bytes) -> BoxFuture<'a, Result<Option<Bytes>>> {
-        Box::pin(async move { Ok(self.get_all(keyspace, &[key]).await?.pop().flatten()) })
+    fn get<'a>(&'a mut self, keyspace: &'a str, key: &'a Bytes) -> BoxFuture<'a, Result<Option<Bytes>>> {
+        Box::pin(async move { Ok(self.get_all(keyspace, std::slice::from_ref(key)).await?.pop().flatten()) })
     }
 
     fn get_all<'a>(&'a mut self, keyspace: &'a str, keys: &'a [Bytes]) -> BoxFuture<'a, Result<Values>> {

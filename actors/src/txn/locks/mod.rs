@@ -32,7 +32,7 @@ use trandb_cluster::reshape::is_moved;
 use trandb_cluster::txn::{
     KeyLock, KeyLockRequest, LOCK_SILENCE_MS_MAX, LockMode, LockReply, LockSpans, WhenBusy,
 };
-use trandb_cluster::{EncodedKey, Error, ErrorCode, NodeId, PartitionId, TxnId};
+use trandb_cluster::{EncodedKey, Error, ErrorCode, NodeId, PartitionId, Timestamp, TxnId};
 use trandb_runtime::telemetry::LockWait;
 
 /// The timeout of a lock message. If a release is lost, the leader's next check frees the locks.
@@ -154,33 +154,24 @@ impl Locks<'_> {
         context: &RequestContext,
     ) -> Result<LockReply, Error> {
         let (_span, context) = phase("txn lock wait", self.context.node, Some(request.txn), context);
-        match self.lock_local(&request) {
+        let KeyLockRequest { txn, floor, keys, when_busy, condition } = &request;
+        let first = if let WhenBusy::Skip(count) = when_busy { keys.get(..*count) } else { Some(&keys[..]) };
+        let needs_snapshot =
+            condition.as_ref().is_some_and(|rows| !rows.tries_latest || rows.filter.is_some());
+        match first.filter(|_| !needs_snapshot).and_then(|keys| self.lock_local(*txn, *floor, keys)) {
             Some(reply) => Ok(reply),
             None => boxed(|| self.lock_at_leaders(request, &context)).await,
         }
     }
 
     /// The usual case: this node leads the one partition of the keys, and none is busy.
-    fn lock_local(self, request: &KeyLockRequest) -> Option<LockReply> {
-        let KeyLockRequest { txn, floor, keys, when_busy, condition } = request;
-        let keys = match when_busy {
-            WhenBusy::Skip(count) => keys.get(..*count)?,
-            _ => keys,
-        };
-        if condition.as_ref().is_some_and(|rows| !rows.tries_latest || rows.filter.is_some()) {
-            return None;
-        }
-        let partition = {
-            let routes = self.context.routes.borrow();
-            let mut partitions = keys.iter().map(|lock| routes.table.map().partition_of(&lock.key));
-            partitions.next()?.filter(|first| partitions.all(|other| other == Some(*first)))?
-        };
-
-        self.note_request(*txn, partition);
+    pub(super) fn lock_local(self, txn: TxnId, floor: Timestamp, keys: &[KeyLock]) -> Option<LockReply> {
+        let partition = self.kv.common_partition(keys.iter().map(|lock| &lock.key))?;
+        self.note_request(txn, partition);
         // The replica serves others between two parts.
         let mut reply = LockReply::default();
         for part in keys.chunks(KEYS_MAX) {
-            let mut outcomes = self.grant_inline(*txn, partition, part, *floor).ok()?;
+            let mut outcomes = self.grant_inline(txn, partition, part, floor).ok()?;
             if outcomes.len() < part.len() {
                 return None;
             }
@@ -189,7 +180,7 @@ impl Locks<'_> {
                 false => reply.keys.append(&mut outcomes),
             }
         }
-        self.record_grants(*txn, keys, &reply).is_ok().then_some(reply)
+        self.record_grants(txn, keys, &reply).is_ok().then_some(reply)
     }
 
     /// Must precede a request for a lock, so that the leader's check finds the transaction.

@@ -14,7 +14,7 @@ pub use modes::{Isolation, Keep, LockMode};
 pub use mutation::{Mutation, RecordHome};
 pub use read::{Page, Range, ReadMode, ScanKind, Values};
 
-use crate::{Error, Timestamp};
+use crate::{Error, Immediate, Timestamp};
 use bytes::Bytes;
 use std::pin::Pin;
 use std::time::Duration;
@@ -55,7 +55,8 @@ pub enum Control {
     DoubleLimits,
 }
 
-/// An open transaction. Its coordinator runs on the caller's node, so operations are calls instead of messages.
+/// An open transaction. Its coordinator runs on the caller's node, so operations are calls instead of messages. A read, a
+/// scan or a lock makes a future only if it has to wait.
 ///
 /// An operation is retried while a partition has no leader. Dropping the transaction aborts it, unless its commit has been requested.
 pub trait Transaction: Send + Sync {
@@ -74,21 +75,21 @@ pub trait Transaction: Send + Sync {
         keyspace: &'a str,
         keys: &'a [Bytes],
         mode: ReadMode,
-    ) -> Pending<'a, Result<Values, Error>>;
+    ) -> Immediate<'a, Result<Values, Error>>;
 
     /// Reads the first page of a range, and returns the time of the read too.
     fn scan<'a>(
         &'a mut self,
         range: &'a Range,
         kind: ScanKind,
-    ) -> Pending<'a, Result<(Page, Timestamp), Error>>;
+    ) -> Immediate<'a, Result<(Page, Timestamp), Error>>;
 
     /// Locks keys. While it waits, so do its `siblings`, the other transactions of its session. A deadlock leaves the transaction open.
     fn lock<'a>(
         &'a mut self,
         request: LockRequest<'a>,
         siblings: &'a [TxnId],
-    ) -> Pending<'a, Result<LockResult, Error>>;
+    ) -> Immediate<'a, Result<LockResult, Error>>;
 
     /// While this is set, a lock at `READ COMMITTED` may come with the value of a commit that is still being replicated, its *predecessor*.
     /// Later reads wait for that commit, and this one fails without it. The caller must [await it](Self::await_predecessors) before it

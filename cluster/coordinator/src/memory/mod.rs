@@ -4,6 +4,7 @@
 
 mod transaction;
 
+use crate::local::LocalStorage;
 use crate::{KeyRange, Storage};
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
@@ -15,9 +16,9 @@ use trandb_cluster::times::Lifetime;
 use trandb_cluster::txn::commit::{Effect, RETRY_MAX};
 use trandb_cluster::txn::{
     Bounds, Commit, Coordinator, Grant, Isolation, KeyLock, KeyLockRequest, KeyOutcome, LockMode, LockReply,
-    LockedValue, SeenRows, SpillPage, SpillRead, TxnEntry, TxnStep,
+    LockedValue, SeenRows, SpillPage, SpillRead, TxnEntry, TxnStep, WhenBusy,
 };
-use trandb_cluster::wire::{Entry, Page, RangeScan, Versioned};
+use trandb_cluster::wire::{Entry, KeyOp, PackedPage, Page, RangeScan, Versioned};
 use trandb_cluster::{EncodedKey, Error, KeyspaceId, NodeId, PartitionId, Timestamp, TxnId};
 
 /// See the [module](self). Clones share the data.
@@ -44,6 +45,8 @@ struct State {
     last_keyspace: u32,
     page_entries_max: usize,
     on_access: Option<AccessHook>,
+    /// The operations that were attempted without a future.
+    attempts: u64,
 }
 
 fn home(key: &EncodedKey) -> usize {
@@ -171,6 +174,7 @@ impl Default for MemoryCluster {
             last_keyspace: KeyspaceId::DEFAULT.number(),
             page_entries_max: usize::MAX,
             on_access: None,
+            attempts: 0,
         })))
     }
 }
@@ -298,4 +302,41 @@ impl Storage for MemoryCluster {
     }
 
     async fn lower_locks(&mut self, _: TxnId, _: Vec<(EncodedKey, Option<LockMode>)>) {}
+}
+
+impl LocalStorage for MemoryCluster {
+    /// Refuses every third operation, so that tests run both forms of each.
+    fn admitted_keyspace(&mut self, name: &str, _: bool) -> Option<KeyspaceId> {
+        let state = &mut *self.state();
+        state.attempts += 1;
+        state.keyspaces.get(name).copied().filter(|_| !state.attempts.is_multiple_of(3))
+    }
+
+    fn local_timestamp(&mut self) -> Option<Timestamp> {
+        Some(self.tick())
+    }
+
+    fn read_local(&mut self, gets: &[KeyOp], mut visit: impl FnMut(Option<Versioned>)) -> Option<()> {
+        let state = self.state();
+        for get in gets {
+            let KeyOp::Get { key, at } = get else { return None };
+            state.report(Access::Get, key);
+            visit(state.get(key, at.unwrap_or(state.now)));
+        }
+        Some(())
+    }
+
+    fn scan_local(&mut self, scan: &RangeScan) -> Option<PackedPage> {
+        let RangeScan { start, end, at, limit, is_reverse, .. } = scan.clone();
+        let range = KeyRange { start, end: end?, at: None, partition: None, is_reverse };
+        let page = self.state().scan(&range, limit as usize, Some(at), false);
+        let mut packed = PackedPage { more: page.cursor.is_some(), ..PackedPage::default() };
+        page.entries.iter().for_each(|entry| packed.push(&entry.key, &entry.value));
+        Some(packed)
+    }
+
+    fn lock_local(&mut self, txn: TxnId, floor: Timestamp, lock: &KeyLock) -> Option<LockedValue> {
+        let (keys, when_busy) = (vec![lock.clone()], WhenBusy::Stop);
+        self.state().lock(KeyLockRequest { txn, floor, keys, when_busy, condition: None }).keys.pop()?.found
+    }
 }

@@ -1,9 +1,10 @@
 //! The transaction interface on the partitions in memory.
 
 use super::MemoryCluster;
-use crate::sql;
+use crate::{local, sql};
 use bytes::Bytes;
 use std::time::Duration;
+use trandb_api::Immediate;
 use trandb_api::txn::{
     BeginOptions, CommitCondition, CommitOptions, Control, LockMode, LockRequest, LockResult, Mutation, Page,
     Pending, Range, ReadMode, ScanKind, Transaction, Values,
@@ -47,24 +48,38 @@ impl Transaction for MemoryTransaction {
         keyspace: &'a str,
         keys: &'a [Bytes],
         mode: ReadMode,
-    ) -> Pending<'a, Result<Values, Error>> {
-        Box::pin(sql::read(&mut self.cluster, &mut self.core, (keyspace, keys), mode))
+    ) -> Immediate<'a, Result<Values, Error>> {
+        match local::read(&mut self.cluster, &mut self.core, (keyspace, keys), mode) {
+            Some(result) => Immediate::Ready(Some(Ok(result))),
+            None => Immediate::Waiting(Box::pin(sql::read(
+                &mut self.cluster,
+                &mut self.core,
+                (keyspace, keys),
+                mode,
+            ))),
+        }
     }
 
     fn scan<'a>(
         &'a mut self,
         range: &'a Range,
         kind: ScanKind,
-    ) -> Pending<'a, Result<(Page, Timestamp), Error>> {
-        Box::pin(sql::scan(&mut self.cluster, &mut self.core, range, kind))
+    ) -> Immediate<'a, Result<(Page, Timestamp), Error>> {
+        match local::scan(&mut self.cluster, &mut self.core, range, kind) {
+            Some(result) => Immediate::Ready(Some(Ok(result))),
+            None => Immediate::Waiting(Box::pin(sql::scan(&mut self.cluster, &mut self.core, range, kind))),
+        }
     }
 
     fn lock<'a>(
         &'a mut self,
         request: LockRequest<'a>,
         _: &'a [TxnId],
-    ) -> Pending<'a, Result<LockResult, Error>> {
-        Box::pin(sql::lock(&mut self.cluster, &mut self.core, request))
+    ) -> Immediate<'a, Result<LockResult, Error>> {
+        match local::lock(&mut self.cluster, &mut self.core, request) {
+            Some(result) => Immediate::Ready(Some(Ok(result))),
+            None => Immediate::Waiting(Box::pin(sql::lock(&mut self.cluster, &mut self.core, request))),
+        }
     }
 
     fn set_pipelined(&mut self, is_pipelined: bool) {

@@ -4,7 +4,9 @@ use super::Coordinator;
 use crate::key::EncodedKey;
 use crate::timestamp::Timestamp;
 use crate::txn::{LockMode, LockedValue, OWN_VERSION};
+use memchr::memchr_iter;
 use trandb_protocol::read::Versioned;
+use xxhash_rust::xxh3::xxh3_64;
 
 /// Maximum number of cached locked values; the oldest are evicted first. The same limit applies to values read at the snapshot.
 pub const KNOWN_VALUES_MAX: usize = 64;
@@ -24,20 +26,41 @@ struct Locked {
 #[derive(Debug, Clone, Default)]
 pub(super) struct LockedValues {
     locked: Vec<Locked>,
+    /// A byte of the hash of each of their keys, in the same order.
+    tags: Vec<u8>,
     /// Values at the statement's snapshot.
     pub(super) seen: Vec<(EncodedKey, Option<Versioned>)>,
     has_reused: bool,
 }
 
 impl LockedValues {
+    fn position(&self, key: &EncodedKey) -> Option<usize> {
+        if self.tags.is_empty() {
+            return None;
+        }
+        memchr_iter(tag(key), &self.tags).find(|&position| self.locked[position].key == *key)
+    }
+
+    fn remove(&mut self, position: usize) -> Locked {
+        self.tags.remove(position);
+        self.locked.remove(position)
+    }
+
     /// The key was written, or its lock has changed.
     pub(super) fn forget(&mut self, key: &EncodedKey) {
-        self.locked.retain(|locked| locked.key != *key);
+        if let Some(position) = self.position(key) {
+            self.remove(position);
+        }
     }
 
     pub(super) fn forget_locked(&mut self) {
+        self.tags.clear();
         self.locked.clear();
     }
+}
+
+fn tag(key: &EncodedKey) -> u8 {
+    xxh3_64(key.as_bytes()) as u8
 }
 
 fn is_worth_keeping(value: Option<&Versioned>) -> bool {
@@ -51,8 +74,9 @@ impl Coordinator {
         let stays_valid = is_ahead || self.check_of(key).holds_value();
         if stays_valid && is_worth_keeping(found.value.as_ref()) && self.own(key).is_none() {
             if self.known.locked.len() == KNOWN_VALUES_MAX {
-                self.known.locked.remove(0);
+                self.known.remove(0);
             }
+            self.known.tags.push(tag(key));
             self.known.locked.push(Locked { key: key.clone(), found: found.clone(), is_ahead });
         }
     }
@@ -87,10 +111,10 @@ impl Coordinator {
             let value = own.clone().map(|value| Versioned { value, version: OWN_VERSION, ends: None });
             return Some(LockedValue::new(value, check.since.or(check.read).unwrap_or(self.read_at)));
         }
-        let place = self.known.locked.iter().position(|locked| locked.key == *key)?;
+        let place = self.known.position(key)?;
         if !check.holds_value() {
             // Others may change the value from now on.
-            return Some(self.known.locked.remove(place).found);
+            return Some(self.known.remove(place).found);
         }
         let locked = &mut self.known.locked[place];
         self.known.has_reused |= !std::mem::take(&mut locked.is_ahead);
@@ -104,7 +128,7 @@ impl Coordinator {
         {
             return Some(value.clone());
         }
-        let found = &self.known.locked.iter().find(|locked| locked.key == *key)?.found;
+        let found = &self.known.locked[self.known.position(key)?].found;
         let value = found.value.as_ref().filter(|value| (value.version..=found.since).contains(&at))?;
         Some(Some(value.clone()))
     }

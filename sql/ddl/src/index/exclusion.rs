@@ -143,7 +143,7 @@ impl Schema<'_> {
 
     async fn key_values(&mut self, constraint: Exclusion<'_>, key: Bytes) -> Result<Option<Row>> {
         let (table, read_mode) = (constraint.table, ReadMode::Current);
-        let mut rows = [self.store.get(&table.rows.keyspace, key.clone(), read_mode).await?];
+        let mut rows = [self.store.get(&table.rows.keyspace, &key, read_mode).await?];
         let (keys, is_wanted) = (std::slice::from_ref(&key), |_, column| table.is_key_column(column));
         load(&mut self.store, &table.rows.keyspace, (keys, &mut rows[..]), read_mode, &is_wanted).await?;
         let [Some(row)] = rows else { return Err(SqlError::internal("a new index entry has no row")) };

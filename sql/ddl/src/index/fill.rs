@@ -122,8 +122,8 @@ pub async fn write_entries(
     let (entries, mut rest): (Vec<Mutation>, Vec<Mutation>) =
         puts.into_iter().skip(done).partition(|put| put.is_new);
     if !entries.is_empty() {
-        let keys = entries.iter().map(|put| put.key.clone()).collect();
-        let found = store.get_all(&index.keyspace, keys, ReadMode::Checked).await?;
+        let keys: Vec<_> = entries.iter().map(|put| put.key.clone()).collect();
+        let found = store.get_all(&index.keyspace, &keys, ReadMode::Checked).await?;
         rest.extend(
             entries.into_iter().zip(found).filter(|(put, found)| put.value != *found).map(|(put, _)| put),
         );

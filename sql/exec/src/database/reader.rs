@@ -26,7 +26,7 @@ pub trait SnapshotReader: Send + Sync {
     /// Its timestamp, which is taken now if it has none.
     fn snapshot(&mut self) -> BoxFuture<'_, Result<Timestamp>>;
     /// A key's value.
-    fn get<'a>(&'a mut self, keyspace: &'a str, key: Bytes) -> BoxFuture<'a, Result<Option<Bytes>>>;
+    fn get<'a>(&'a mut self, keyspace: &'a str, key: &'a Bytes) -> BoxFuture<'a, Result<Option<Bytes>>>;
     /// The values of several keys.
     fn get_all<'a>(&'a mut self, keyspace: &'a str, keys: &'a [Bytes]) -> BoxFuture<'a, Result<Values>>;
     /// The first page of a range, or its last one.

@@ -89,7 +89,7 @@ pub fn write_object<'f>(
 /// The read failed.
 pub fn read_version(store: &mut SqlTransaction) -> BoxFuture<'_, Result<i64>> {
     Box::pin(async move {
-        version_of(store.get(&Arc::from(CATALOG), Bytes::from_static(VERSION), ReadMode::Snapshot).await?)
+        version_of(store.get(&Arc::from(CATALOG), &Bytes::from_static(VERSION), ReadMode::Snapshot).await?)
     })
 }
 
@@ -175,7 +175,7 @@ async fn read_changed(
     const RECORDS_PER_REQUEST: usize = 128;
     for ids in changed.chunks(RECORDS_PER_REQUEST) {
         let keys: Vec<Bytes> = ids.iter().copied().map(key_of).collect();
-        let records = store.get_all(&Arc::from(CATALOG), keys, ReadMode::Snapshot).await?;
+        let records = store.get_all(&Arc::from(CATALOG), &keys, ReadMode::Snapshot).await?;
         for (&id, record) in ids.iter().zip(records) {
             match record {
                 Some(record) => catalog.put(decode_object(&record).map_err(corrupt)?),

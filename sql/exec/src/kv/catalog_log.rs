@@ -84,7 +84,7 @@ pub(super) async fn changes_since(
     let known = earlier.tag().filter(|_| (0..ENTRIES - 1).contains(&(version - earlier.version)));
     let first = if known.is_some() { earlier.version } else { version };
     let keys: Vec<Bytes> = (first..=version + 1).map(key_of).collect();
-    let values = store.get_all(&CATALOG.into(), keys, ReadMode::Snapshot).await?;
+    let values = store.get_all(&CATALOG.into(), &keys, ReadMode::Snapshot).await?;
     Ok(follow(known, first, values.into_iter().map(|value| Entry::decode(value?)).collect()))
 }
 

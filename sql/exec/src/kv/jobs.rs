@@ -116,7 +116,7 @@ pub(super) async fn read_committed(database: &dyn Database, keys: Vec<Bytes>) ->
     let mut store = database
         .begin(Begin { read_only: true, read_scope: Some(ReadScope::More), ..Begin::default() })
         .await?;
-    let values = store.get_all(&CATALOG.into(), keys, ReadMode::Snapshot).await;
+    let values = store.get_all(&CATALOG.into(), &keys, ReadMode::Snapshot).await;
     store.abort().await;
     values
 }

@@ -43,8 +43,8 @@ pub fn fetch<'f>(
         let mut loaded = Loaded::new();
         for keys in requests(pointers)? {
             let values = match &keys[..] {
-                [key] => vec![store.get(keyspace, key.clone(), read_mode).await?],
-                _ => store.get_all(keyspace, keys.clone(), read_mode).await?,
+                [key] => vec![store.get(keyspace, key, read_mode).await?],
+                _ => store.get_all(keyspace, &keys, read_mode).await?,
             };
             loaded.extend(keys.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?))));
         }
@@ -134,13 +134,13 @@ async fn read_again(
     }
 
     // Unlike `get`, `get_all` never reads the latest version instead of the snapshot.
-    let row = match store.get_all(keyspace, vec![key.clone()], read_mode).await?.pop().flatten() {
+    let row = match store.get_all(keyspace, std::slice::from_ref(key), read_mode).await?.pop().flatten() {
         Some(row) if has_pointers(&row) => row,
         other => return Ok(other),
     };
     let mut loaded = Loaded::new();
     for keys in requests(wanted_pointers(&row, is_wanted)?)? {
-        let values = store.get_all(keyspace, keys.clone(), read_mode).await?;
+        let values = store.get_all(keyspace, &keys, read_mode).await?;
         loaded.extend(keys.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?))));
     }
     if read_mode == ReadMode::Snapshot {

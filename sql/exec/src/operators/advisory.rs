@@ -85,7 +85,7 @@ impl Exec<'_> {
         self.locks.reserve(self.store.0.account()).await?;
         // As in PostgreSQL, a transaction's snapshot precedes the wait.
         if self.store.has_single_snapshot() {
-            self.store.get(&CATALOG.into(), scope.queue(&request.numbers), ReadMode::Snapshot).await?;
+            self.store.get(&CATALOG.into(), &scope.queue(&request.numbers), ReadMode::Snapshot).await?;
         }
         if self.try_advisory(&request).await? {
             return Ok(true);

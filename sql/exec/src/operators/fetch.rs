@@ -41,13 +41,13 @@ pub(super) struct Matches<'p> {
 /// The values of keys.
 pub(super) async fn get(
     index: &Index,
-    mut keys: Vec<Bytes>,
+    keys: &[Bytes],
     read_mode: ReadMode,
     exec: &mut Exec<'_>,
 ) -> Result<Vec<Option<Bytes>>> {
-    match keys.len() {
-        0 => Ok(Vec::new()),
-        1 => Ok(vec![exec.store.get(&index.keyspace, keys.remove(0), read_mode).await?]),
+    match keys {
+        [] => Ok(Vec::new()),
+        [key] => Ok(vec![exec.store.get(&index.keyspace, key, read_mode).await?]),
         _ => exec.store.get_all(&index.keyspace, keys, read_mode).await,
     }
 }
@@ -73,7 +73,9 @@ pub(super) async fn load_and_decode(
     exec: &mut Exec<'_>,
 ) -> Result<Vec<Option<StoredRow>>> {
     // `EXPLAIN ANALYZE` counts the rows that the filter removes.
-    if let Some(filter) = scan.filter.as_ref().filter(|_| exec.measured.is_none() && !scan.tests_only_key()) {
+    if let Some(filter) =
+        scan.filter.as_ref().filter(|_| exec.measured.is_none() && !scan.facts().tests_only_key)
+    {
         for (key, row) in keys.iter().zip(&mut rows) {
             if let Some(stored) = row.as_ref()
                 && !wanted_pointers(stored, &|column| scan.loads(column))?.is_empty()
@@ -130,7 +132,7 @@ pub(super) async fn rows_of(
         }
     }
     let keys: Vec<Bytes> = collect_exact(keys)?;
-    let values = get(&table.rows, keys.clone(), read_mode, exec).await?;
+    let values = get(&table.rows, &keys, read_mode, exec).await?;
     if values.iter().flatten().any(|row| has_pointers(row)) {
         return Box::pin(load_and_decode(scan, keys, values, read_mode, exec)).await;
     }
@@ -188,7 +190,7 @@ pub(super) async fn look_up_all<'p>(
     }
     let (mut entries, mut owners, mut unread) = (Entries::new(), Vec::new(), vec![None; numbers.len()]);
     for ((key, value), number) in
-        points.iter().zip(get(index, points.clone(), read_mode, exec).await?).zip(numbers.values())
+        points.iter().zip(get(index, &points, read_mode, exec).await?).zip(numbers.values())
     {
         owners.extend(value.is_some().then_some(*number));
         entries.extend(value.map(|value| (key.clone(), value)));
@@ -226,7 +228,7 @@ pub(super) async fn look_up_all<'p>(
 
 /// The key of the only row that a scan [asks for](Scan::reads_one_key). None if a part of it is NULL.
 pub async fn key_of(scan: &Scan, outer: &Outer, exec: &mut Exec<'_>) -> Result<Option<Bytes>> {
-    debug_assert!(scan.reads_one_key());
+    debug_assert!(scan.facts().reads_one_key);
     let mut key = KeyBuilder::default();
     for (values, column) in scan.access.prefix.iter().zip(&scan.table.rows.columns) {
         let value = exec.compute(&values.exprs()[0], &[], outer).await?;
@@ -251,12 +253,12 @@ pub(crate) async fn find_unique(
     }
     let (mut key, _) = entry_key(table, index, values, &Bytes::new());
     if index.id != table.rows.id {
-        match exec.store.get(&index.keyspace, key, read_mode).await? {
+        match exec.store.get(&index.keyspace, &key, read_mode).await? {
             Some(row) => key = row,
             None => return Ok(None),
         }
     }
-    let mut rows = [exec.store.get(&table.rows.keyspace, key.clone(), read_mode).await?];
+    let mut rows = [exec.store.get(&table.rows.keyspace, &key, read_mode).await?];
     let (keys, is_wanted) = (std::slice::from_ref(&key), |_, column| table.is_key_column(column));
     load(&mut exec.store, &table.rows.keyspace, (keys, &mut rows[..]), read_mode, &is_wanted).await?;
     let [value] = rows;

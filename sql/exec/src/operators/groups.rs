@@ -133,6 +133,7 @@ impl<'p> Groups<'p> {
         let by_first =
             self.is_partial || grouping.sets.is_none() && grouping.groups.iter().enumerate().all(is_first);
         let inputs: Vec<Input<'_>> = grouping.aggregates.iter().map(Input::new).collect();
+        let is_one_group = grouping.groups.is_empty() && grouping.sets.is_none();
         let mut groups: Vec<Group> = Vec::new();
         let mut by_hash: Vec<ByHash<usize>> = sets.iter().map(|_| ByHash::default()).collect();
         // Buffers that are reused for each row.
@@ -150,8 +151,9 @@ impl<'p> Groups<'p> {
                 if !by_first {
                     by.compute(&row, outer, exec, &mut all).await?;
                 }
-                of_row.clear();
-                for (set, by_hash) in sets.iter().zip(&mut by_hash) {
+                let has_group = is_one_group && !groups.is_empty();
+                of_row.truncate(usize::from(has_group));
+                for (set, by_hash) in sets.iter().zip(&mut by_hash).filter(|_| !has_group) {
                     let in_set = |(at, value): (usize, &Value)| {
                         if set.contains(&at) { value.clone() } else { Value::Null }
                     };
@@ -209,11 +211,14 @@ impl<'p> Groups<'p> {
                 // For partial groups, the fragment has already evaluated the aggregate inputs.
                 let inputs = if self.is_partial { &[][..] } else { &inputs };
                 for (at, (aggregate, input)) in grouping.aggregates.iter().zip(inputs).enumerate() {
-                    if !input.filter.hold(&row, outer, exec).await? {
+                    if aggregate.filter.is_some() && !input.filter.hold(&row, outer, exec).await? {
                         continue;
                     }
                     input.args.compute(&row, outer, exec, &mut args).await?;
-                    input.order.compute(&row, outer, exec, &mut order).await?;
+                    order.clear();
+                    if !aggregate.order.is_empty() {
+                        input.order.compute(&row, outer, exec, &mut order).await?;
+                    }
                     for &group in &of_row {
                         let gathered = &mut groups[group].aggregates[at];
                         if waits(aggregate) || keeps_all(aggregate.kind) {

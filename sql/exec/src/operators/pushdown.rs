@@ -1,6 +1,7 @@
 //! Turns a long scan and the operators above it into a fragment.
 
 use super::colocated::{LookupKeys, Sides, is_token, lookup_keys, outer_parent, sides};
+use super::keys::keys_in_range;
 use super::measured::FragmentNodes;
 use super::running_fragment::RunningFragment;
 use super::{Exec, Operator, Outer, place_of};
@@ -18,6 +19,9 @@ use trandb_sql_types::value::{OutputStyle, Value};
 
 /// The minimum estimated rows of a table. Fewer are read faster than a fragment is sent.
 const ROWS_MIN: f64 = 2000.0;
+
+/// A range with no more keys is aggregated faster than a fragment is made.
+const SHORT_RANGE_KEYS: usize = 32;
 
 /// Whether a type reaches another node incompletely: without enum labels, or without the fields of an anonymous record.
 fn is_opaque(ty: Type) -> bool {
@@ -354,7 +358,11 @@ pub(super) async fn send_groups<'p>(
     outer: &Outer,
     exec: &mut Exec<'_>,
 ) -> Result<Option<RunningFragment<'p>>> {
-    let Some(groups) = driving_scan(&grouping.input).and_then(|_| groups(grouping, exec)) else {
+    let is_short = |scan: &Scan| {
+        keys_in_range(&scan.table, &scan.access, outer, exec).is_some_and(|keys| keys <= SHORT_RANGE_KEYS)
+    };
+    let scan = driving_scan(&grouping.input).filter(|scan| !is_short(scan));
+    let Some(groups) = scan.and_then(|_| groups(grouping, exec)) else {
         return Ok(None);
     };
     let Some(pipeline) = input.pipeline(exec).await? else { return Ok(None) };

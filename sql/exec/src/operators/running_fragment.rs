@@ -225,7 +225,7 @@ impl PageSource for Exec<'_> {
 
     fn get_all(&mut self, keyspace: Arc<str>, keys: Vec<Bytes>) -> BoxFuture<'_, Result<Loaded>> {
         Box::pin(async move {
-            let values = self.store.get_all(&keyspace, keys.clone(), ReadMode::Snapshot).await?;
+            let values = self.store.get_all(&keyspace, &keys, ReadMode::Snapshot).await?;
             Ok(keys.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?))).collect())
         })
     }

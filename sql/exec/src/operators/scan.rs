@@ -49,6 +49,8 @@ pub(crate) struct ScanState<'p> {
     scan: &'p Scan,
     outer: Outer,
     has_begun: bool,
+    /// The rows within the keys of the scan's own access path need no filter.
+    is_filter_implied: bool,
     /// The keys that are still to be read, in order.
     unread: VecDeque<(&'p Access, Keys)>,
     /// The unfinished searches.
@@ -78,6 +80,7 @@ impl<'p> ScanState<'p> {
             scan,
             outer,
             has_begun: false,
+            is_filter_implied: false,
             unread: VecDeque::new(),
             searches: Vec::new(),
             nearest: None,
@@ -123,6 +126,8 @@ impl<'p> ScanState<'p> {
 
     async fn begin(&mut self, exec: &mut Exec<'_>) -> Result<()> {
         let Scan { table, access, order, .. } = self.scan;
+        // In another mode, a row may be read later than its index entry.
+        self.is_filter_implied = self.scan.facts().is_filter_implied && self.read_mode == ReadMode::Snapshot;
         for path in std::iter::once(access).chain(&access.union) {
             exec.count_scans(table, path, 1);
             if path.searches.is_empty() && path.spatial.is_none() {
@@ -188,6 +193,7 @@ impl<'p> ScanState<'p> {
     }
 
     fn read_whole_table(&mut self) {
+        self.is_filter_implied = false;
         self.searches.clear();
         self.unread = [(&WHOLE_TABLE, Keys::Range(Bytes::new(), None))].into();
     }
@@ -268,7 +274,7 @@ impl<'p> ScanState<'p> {
             }
         }
         if is_point {
-            let values = get(index, points.clone(), read_mode, exec).await?;
+            let values = get(index, &points, read_mode, exec).await?;
             let entries = points.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?)));
             return Ok(Some((access, entries.collect())));
         }
@@ -303,7 +309,9 @@ impl<'p> ScanState<'p> {
     }
 
     async fn filter(&mut self, rows: Vec<StoredRow>, exec: &mut Exec<'_>) -> Result<Vec<StoredRow>> {
-        let Some(filter) = &self.scan.filter else { return Ok(rows) };
+        let Some(filter) = self.scan.filter.as_ref().filter(|_| !self.is_filter_implied) else {
+            return Ok(rows);
+        };
         let filter = match self.pages {
             0 | 1 if self.searches.is_empty() && rows.len() <= PAGE_MIN => filter,
             _ => self.filter.get_or_insert_with(|| exec.computed_once(filter)),
@@ -346,10 +354,9 @@ impl<'p> ScanState<'p> {
                     row_keys.of(key, value).ok().is_none_or(|row| required.contains(&row))
                 });
             }
-            let mut rows = Vec::with_capacity(entries.len());
-            rows.extend(
-                rows_of(self.scan, access, entries, self.read_mode, exec).await?.into_iter().flatten(),
-            );
+            let rows = rows_of(self.scan, access, entries, self.read_mode, exec).await?;
+            #[allow(clippy::filter_map_identity, reason = "unlike `flatten`, it reuses the allocation")]
+            let mut rows: Vec<StoredRow> = rows.into_iter().filter_map(|row| row).collect();
             self.remove_returned(access, &mut rows, key_set_max(exec));
             let count = rows.len();
             exec.pause(count).await?;
@@ -429,6 +436,11 @@ impl<'p> ScanState<'p> {
             return sent.next(exec).await;
         }
         let rows = self.next_stored(exec).await?;
-        Ok(rows.map(|rows| rows.into_iter().map(|row| row.values).collect()))
+        Ok(rows.map(|rows| {
+            // `collect` would reuse the allocation and shrink it, which is slower than a new one.
+            let mut values = Vec::with_capacity(rows.len());
+            values.extend(rows.into_iter().map(|row| row.values));
+            values
+        }))
     }
 }

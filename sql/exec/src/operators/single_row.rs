@@ -22,7 +22,7 @@ impl<'p> SingleRowQuery<'p> {
     pub fn of(plan: &'p Plan) -> Option<Self> {
         match plan {
             Plan::Nothing => Some(Self { scan: None, outputs: None }),
-            Plan::Scan(scan) if scan.reads_one_key() && !scan.access.is_combined() => {
+            Plan::Scan(scan) if scan.facts().reads_one_key && !scan.access.is_combined() => {
                 Some(Self { scan: Some(scan), outputs: None })
             }
             Plan::Limit { input, count: Some(count), skip: None }
@@ -62,8 +62,7 @@ impl<'p> SingleRowQuery<'p> {
 async fn look_up(scan: &Scan, outer: &Outer, exec: &mut Exec<'_>) -> Result<Option<Row>> {
     exec.count_scans(&scan.table, &scan.access, 1);
     let Some(key) = key_of(scan, outer, exec).await? else { return Ok(None) };
-    let Some(value) = exec.store.get(&scan.table.rows.keyspace, key.clone(), ReadMode::Snapshot).await?
-    else {
+    let Some(value) = exec.store.get(&scan.table.rows.keyspace, &key, ReadMode::Snapshot).await? else {
         return Ok(None);
     };
     let row = if has_pointers(&value) {
@@ -74,8 +73,8 @@ async fn look_up(scan: &Scan, outer: &Outer, exec: &mut Exec<'_>) -> Result<Opti
         decode(scan, key, value)?.values
     };
     let condition_holds = match &scan.filter {
-        Some(filter) => exec.compute(filter, &row, outer).await?.is_true(),
-        None => true,
+        Some(filter) if !scan.facts().is_filter_implied => exec.compute(filter, &row, outer).await?.is_true(),
+        _ => true,
     };
     Ok(condition_holds.then_some(row))
 }

@@ -1,8 +1,9 @@
 //! Plans of `INSERT`, `UPDATE`, `DELETE` and `MERGE`.
 
-use super::{Expr, LockWait, Plan};
-use std::sync::Arc;
-use trandb_sql_catalog::definitions::{ObjectId, Table, TriggerEvent};
+use super::{Derived, Expr, LockWait, Plan};
+use std::any::Any;
+use std::sync::{Arc, Mutex, Weak};
+use trandb_sql_catalog::definitions::{Catalog, ObjectId, Table, TriggerEvent};
 use trandb_sql_catalog::store::LockMode;
 use trandb_sql_types::error::SqlError;
 
@@ -22,7 +23,23 @@ pub struct Change {
     pub has_overlap: bool,
     /// The `RETURNING` list. It sees the new or the deleted row, followed by the rows that it was joined with.
     pub returning: Option<Vec<Expr>>,
+    /// See [`Change::facts`].
+    pub derived: Derived<ChangeFacts>,
 }
+
+/// What the executor needs to know about a finished [`Change`].
+pub struct ChangeFacts {
+    /// One of [`Change::exprs`] waits for the database.
+    pub needs_database: bool,
+    /// Its source has [late CTEs](Plan::late_ctes).
+    pub has_late_ctes: bool,
+    /// See [`Change::updated_places`].
+    pub updated_places: Vec<usize>,
+    pub target: Mutex<Option<BoundTarget>>,
+}
+
+/// A catalog, and the executor's form of a change's target in it.
+pub type BoundTarget = (Weak<Catalog>, Arc<dyn Any + Send + Sync>);
 
 /// The relations whose rows a statement changes or locks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -97,6 +114,21 @@ pub fn has_overlap(plan: &Plan, main: Option<&Change>) -> bool {
 }
 
 impl Change {
+    /// The facts of a change that is no longer modified. They are derived once.
+    #[inline]
+    pub fn facts(&self) -> &ChangeFacts {
+        self.derived.get(|| self.derive_facts())
+    }
+
+    fn derive_facts(&self) -> ChangeFacts {
+        ChangeFacts {
+            needs_database: self.exprs().into_iter().any(Expr::needs_database),
+            has_late_ctes: !self.source().late_ctes().is_empty(),
+            updated_places: self.updated_places(),
+            target: Mutex::default(),
+        }
+    }
+
     fn may_write(&self, table: &Table) -> bool {
         table.id == self.table.id || self.target == TargetKind::Tree && !table.parents.is_empty()
     }

@@ -1,10 +1,12 @@
 //! Table scans and their access paths.
 
-use super::{Estimate, Expr, Kind, Nearest, SpatialAccess};
+use super::{Derived, Estimate, Expr, Kind, Nearest, SpatialAccess};
 use std::sync::Arc;
-use trandb_sql_catalog::definitions::{Index, Table};
+use trandb_sql_catalog::definitions::{Index, IndexMethod, Table};
 use trandb_sql_catalog::index::{SearchColumn, SearchOperator};
 use trandb_sql_catalog::stored::RowReader;
+use trandb_sql_types::data_types::Type;
+use trandb_sql_types::value::Comparison;
 
 /// Reads the rows of a table.
 #[derive(Debug, Clone, PartialEq)]
@@ -28,6 +30,19 @@ pub struct Scan {
     /// The number of keys to request first, if the consumer is expected to stop early.
     pub first_page: Option<usize>,
     pub estimate: Option<Estimate>,
+    /// See [`Scan::facts`].
+    pub derived: Derived<ScanFacts>,
+}
+
+/// What the executor needs to know about a finished [`Scan`].
+#[derive(Clone, Copy)]
+pub struct ScanFacts {
+    /// See [`Scan::reads_one_key`].
+    pub reads_one_key: bool,
+    /// The scan reads one row by its primary key, and its filter tests nothing else.
+    pub tests_only_key: bool,
+    /// Every row within the keys of its access path passes its filter.
+    pub is_filter_implied: bool,
 }
 
 /// The direction in which an index is read.
@@ -203,6 +218,7 @@ impl Scan {
             order: None,
             first_page: None,
             estimate: None,
+            derived: Derived::default(),
         }
     }
 
@@ -213,8 +229,51 @@ impl Scan {
             && self.table.compression().is_none()
     }
 
-    /// Whether it reads one row by its primary key, and its filter tests nothing else.
-    pub fn tests_only_key(&self) -> bool {
+    /// The facts of a scan that is no longer changed. They are derived once.
+    #[inline]
+    pub fn facts(&self) -> &ScanFacts {
+        self.derived.get(|| self.derive_facts())
+    }
+
+    fn derive_facts(&self) -> ScanFacts {
+        let index = self.access.index_of(&self.table);
+        let is_exact = index.options.method == IndexMethod::Btree
+            && !index.is_automatic
+            && !self.access.is_combined()
+            && self.table.hypertable.is_none();
+        let mut conjuncts = Expr::conjuncts_of(self.filter.as_ref()).into_iter();
+        ScanFacts {
+            reads_one_key: self.reads_one_key(),
+            tests_only_key: self.tests_only_key(),
+            is_filter_implied: is_exact && conjuncts.all(|conjunct| self.keys_imply(conjunct) == Some(true)),
+        }
+    }
+
+    /// Whether a predicate is a comparison that the keys of the access path express exactly.
+    fn keys_imply(&self, predicate: &Expr) -> Option<bool> {
+        let Kind::Compare { op, left, right } = &predicate.kind else { return None };
+        let (Access { prefix, lower, upper, .. }, index) = (&self.access, self.access.index_of(&self.table));
+        let id = self.table.columns.get(self.ordinal(left.as_column()?))?.id;
+        let position = index.columns.iter().position(|part| part.column == id)?;
+        let part = self.table.part(&index.columns[position]);
+        let are_integers = [part.ty, left.ty, right.ty].into_iter().all(Type::is_integer);
+        let have_one_type = matches!(part.ty, Type::Text | Type::Uuid) && [left.ty, right.ty] == [part.ty; 2];
+        let is_bound = |bound: &Option<Bound>, is_included| {
+            let bound = bound.as_ref().filter(|_| are_integers && position == prefix.len())?;
+            Some(bound.is_included == is_included && bound.exprs == std::slice::from_ref(&**right))
+        };
+        let is_key = match op {
+            Comparison::Equal => matches!(prefix.get(position)?, KeyValues::One(value) if *value == **right),
+            Comparison::NotEqual => false,
+            Comparison::Less | Comparison::LessOrEqual => is_bound(upper, *op == Comparison::LessOrEqual)?,
+            Comparison::Greater | Comparison::GreaterOrEqual => {
+                is_bound(lower, *op == Comparison::GreaterOrEqual)?
+            }
+        };
+        Some(is_key && (are_integers || have_one_type) && part.collator.is_none() && right.is_movable())
+    }
+
+    fn tests_only_key(&self) -> bool {
         let conjuncts = Expr::conjuncts_of(self.filter.as_ref());
         let is_equality = |conjunct: &&Expr| {
             matches!(&conjunct.kind, Kind::Compare { left, .. } if !left.ty.is_record())

@@ -83,7 +83,7 @@ impl Counters for Source {
 
     fn number(&self, key: Bytes) -> BoxFuture<'static, Result<i64>> {
         let mut store = Reader::new(self.clone(), ReadScope::Key, None);
-        Box::pin(async move { counter_value(store.get(CATALOG, key).await?.as_deref()) })
+        Box::pin(async move { counter_value(store.get(CATALOG, &key).await?.as_deref()) })
     }
 
     fn add_guarded(&self, add: GuardedAdd) -> BoxFuture<'static, Option<i64>> {

@@ -144,10 +144,10 @@ impl SnapshotReader for Reader {
         })
     }
 
-    fn get<'a>(&'a mut self, keyspace: &'a str, key: Bytes) -> BoxFuture<'a, Result<Option<Bytes>>> {
+    fn get<'a>(&'a mut self, keyspace: &'a str, key: &'a Bytes) -> BoxFuture<'a, Result<Option<Bytes>>> {
         boxed(|| async move {
             let at = self.read_timestamp().await?;
-            Ok(read_key(&self.source, keyspace, &key, at).await?.map(|found| found.value))
+            Ok(read_key(&self.source, keyspace, key, at).await?.map(|found| found.value))
         })
     }
 

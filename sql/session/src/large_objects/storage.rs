@@ -62,8 +62,7 @@ impl<'a> Storage<'a> {
 
     pub(super) async fn get(&mut self, id: u32) -> Result<Option<LargeObject>> {
         let key = self.key(id);
-        let value =
-            self.transaction.get(&self.metadata.rows.keyspace, key.clone(), ReadMode::Snapshot).await?;
+        let value = self.transaction.get(&self.metadata.rows.keyspace, &key, ReadMode::Snapshot).await?;
         value.map(|value| self.decode(key, value)).transpose()
     }
 
@@ -127,7 +126,7 @@ impl<'a> Storage<'a> {
                 .map(|page| self.page_key(object.id, page))
                 .collect();
             let values =
-                self.transaction.get_all(&self.pages.rows.keyspace, keys.clone(), ReadMode::Snapshot).await?;
+                self.transaction.get_all(&self.pages.rows.keyspace, &keys, ReadMode::Snapshot).await?;
             for (page, (key, value)) in (first..).zip(keys.into_iter().zip(values)) {
                 let offset = page * PAGE_BYTES;
                 let data = self.decode_page(key, value)?;
@@ -179,7 +178,7 @@ impl<'a> Storage<'a> {
             return Ok(Vec::new());
         }
         let key = self.page_key(object.id, page);
-        let value = self.transaction.get(&self.pages.rows.keyspace, key.clone(), ReadMode::Snapshot).await?;
+        let value = self.transaction.get(&self.pages.rows.keyspace, &key, ReadMode::Snapshot).await?;
         Ok(self.decode_page(key, value)?.to_vec())
     }
 

@@ -247,7 +247,7 @@ pub fn note_writes(session: &mut Session, change: &Change, rows: u64, environmen
         return;
     }
     let is_whole = change.performs(TriggerEvent::Insert) || change.performs(TriggerEvent::Delete);
-    let places = if is_whole { Vec::new() } else { change.updated_places() };
+    let places = if is_whole { &[][..] } else { &change.facts().updated_places };
     let columns = places.iter().filter_map(|place| Some(Write::Column(table.columns.get(*place)?.id)));
     environment.statements.workload.record_writes(
         table.id,

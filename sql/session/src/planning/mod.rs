@@ -27,7 +27,7 @@ use trandb_sql_catalog::definitions::{Catalog, ObjectId, Volatility};
 use trandb_sql_catalog::store::ReadScope;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{
-    AggregateKind, Change, Expr, Kind, Plan, RowsSource, Scan, SubplanKind, TargetKind,
+    AggregateKind, Change, Expr, Kind, Plan, RowsSource, Scan, SubplanKind, TargetKind, returns_sets,
 };
 use trandb_sql_planner::bind::routines::add_row_key;
 use trandb_sql_planner::bind::{Binder, Field, Query};
@@ -202,6 +202,15 @@ fn has_pattern_parameter(plan: &Plan) -> bool {
         || plan.parts().1.into_iter().any(|(input, _)| has_pattern_parameter(input))
 }
 
+/// Whether a plan aggregates all its input into one row.
+fn is_one_group(plan: &Plan) -> bool {
+    match plan {
+        Plan::Project { input, exprs } => !returns_sets(exprs) && is_one_group(input),
+        Plan::Aggregate(grouping) => grouping.groups.is_empty() && grouping.sets.is_none(),
+        _ => false,
+    }
+}
+
 /// Whether a plan only reads ranges of primary keys that no other index could serve. It is then the best one for all bounds.
 fn reads_only_key_range(plan: &Plan) -> bool {
     let is_range = match plan {
@@ -309,7 +318,9 @@ impl Session {
         if let Planned::Query(query) = &mut generic {
             match (statement, self.nesting.demand) {
                 (Statement::Declare(_), _) | (Statement::Query(_), Demand::Cursor) => add_row_key(query),
-                (Statement::Query(_), Demand::First(count)) if query.plan.changes().is_empty() => {
+                (Statement::Query(_), Demand::First(count))
+                    if query.plan.changes().is_empty() && !is_one_group(&query.plan) =>
+                {
                     query.plan = query.plan.take().limit(count.into())
                 }
                 _ => {}

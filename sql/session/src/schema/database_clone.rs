@@ -145,9 +145,10 @@ async fn refuse_stale_oids(
 
             let mut is_stale = !found.is_empty();
             if let Some(metadata) = large_objects.as_ref().filter(|_| is_stale) {
-                let keys = found.iter().map(|id| row_key(metadata, &[Value::Int((*id).into())])).collect();
+                let keys: Vec<_> =
+                    found.iter().map(|id| row_key(metadata, &[Value::Int((*id).into())])).collect();
                 is_stale = snapshot
-                    .get_all(&metadata.rows.keyspace, keys, ReadMode::Snapshot)
+                    .get_all(&metadata.rows.keyspace, &keys, ReadMode::Snapshot)
                     .await?
                     .contains(&None);
             }

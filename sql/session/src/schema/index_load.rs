@@ -217,7 +217,7 @@ async fn follow_changed_rows(
                 false => Backfill::Keys(keys),
                 true => {
                     let (snapshot, needed) = (&mut *attempt.snapshot, Vec::from_iter(index.needs()));
-                    let mut values = snapshot.get_all(&rows, keys.clone(), ReadMode::Snapshot).await?;
+                    let mut values = snapshot.get_all(&rows, &keys, ReadMode::Snapshot).await?;
                     later = limit_rows(&mut keys, &mut values, &needed)?.or(later);
                     let is_needed = |_: usize, column: u32| needed.contains(&column);
                     large::load(

@@ -142,7 +142,7 @@ pub(super) async fn explain_conflict(
     let begin = Begin { read_only: true, read_scope: Some(ReadScope::More), ..Begin::default() };
     let Ok(mut store) = shared.database.begin(begin).await else { return error };
     for ((keyspace, key), taken) in new {
-        if let Ok(Some(_)) = store.get(&keyspace, key, ReadMode::Snapshot).await {
+        if let Ok(Some(_)) = store.get(&keyspace, &key, ReadMode::Snapshot).await {
             return taken();
         }
     }

@@ -42,17 +42,17 @@ impl KvTransaction {
     pub(crate) async fn get(
         &mut self,
         keyspace: &Arc<str>,
-        key: Bytes,
+        key: &Bytes,
         mode: ReadMode,
     ) -> Result<Option<Bytes>> {
         if self.query.is_some() {
-            self.note_keys(keyspace, from_ref(&key));
+            self.note_keys(keyspace, from_ref(key));
         }
         match &mut self.query {
             Some(query) if mode == ReadMode::Snapshot && !is_reference(keyspace) => {
                 query.get(keyspace, key).await
             }
-            _ => Ok(self.get_all(keyspace, &[key], mode).await?.pop().flatten()),
+            _ => Ok(self.get_all(keyspace, from_ref(key), mode).await?.pop().flatten()),
         }
     }
 

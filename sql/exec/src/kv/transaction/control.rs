@@ -112,8 +112,8 @@ impl SqlTransaction {
     /// Undoes all writes to a keyspace, which may have been dropped.
     pub fn discard<'a>(&'a mut self, keyspace: &'a str) -> BoxFuture<'a, Result<()>> {
         self.buffered.retain(|(put, _)| *put.keyspace != *keyspace);
-        let keys = self.buffered.iter().map(|(put, _)| (put.keyspace.clone(), put.key.clone()));
-        self.buffer_positions = keys.zip(0..).collect();
+        self.buffer_positions.clear();
+        (0..self.buffered.len()).for_each(|position| self.index_buffered(position));
         Box::pin(self.destinations.kv.discard(keyspace))
     }
 

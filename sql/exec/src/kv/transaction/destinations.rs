@@ -72,11 +72,11 @@ impl Destinations {
     pub(super) async fn get(
         &mut self,
         keyspace: &Arc<str>,
-        key: Bytes,
+        key: &Bytes,
         mode: ReadMode,
     ) -> Result<Option<Bytes>> {
         match self.is_private(keyspace) {
-            true => Ok(Box::pin(self.get_all(keyspace, &[key], mode)).await?.pop().flatten()),
+            true => Ok(Box::pin(self.get_all(keyspace, from_ref(key), mode)).await?.pop().flatten()),
             false => self.kv.get(keyspace, key, mode).await,
         }
     }

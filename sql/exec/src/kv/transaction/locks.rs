@@ -99,6 +99,11 @@ impl SqlTransaction {
 
     /// Locks the keys that must be new, which then need no condition. Returns the number of writes before the first duplicate key.
     pub(super) async fn lock_new(&mut self, mutations: &mut [Mutation]) -> Result<usize> {
+        if let [put @ Mutation { is_new: true, .. }] = mutations {
+            let found = self.wait_for(&put.keyspace, std::slice::from_ref(&put.key), Lock::Absent).await?;
+            (put.is_new, self.locked_new) = (false, self.locked_new + 1);
+            return Ok(usize::from(found.iter().all(Option::is_none)));
+        }
         let mut free = mutations.len();
         let mut keyspaces = mutations.iter().filter(|put| put.is_new).map(|put| &put.keyspace);
         if keyspaces.next().is_some_and(|first| keyspaces.any(|other| other != first))
@@ -127,8 +132,7 @@ impl SqlTransaction {
         match ahead {
             LockRequest::Together(others) => {
                 let is_usable = |(keyspace, key, _): &&(Arc<str>, Bytes, Lock)| {
-                    !self.buffer_positions.contains_key(&(keyspace.clone(), key.clone()))
-                        && !self.refused.contains_key(keyspace)
+                    self.buffer_position(keyspace, key).is_none() && !self.refused.contains_key(keyspace)
                 };
                 let new = new_keys(self.buffered.iter().map(|(put, _)| put));
                 match combinable(new.chain(others.iter().filter(is_usable).cloned())) {

@@ -30,9 +30,8 @@ use crate::lazy::{LazyMap, LazySet};
 use crate::locks::{Locks, TransactionLocks};
 use bytes::Bytes;
 use destinations::Destinations;
-use foldhash::fast::FixedState;
 use futures_util::future::BoxFuture;
-use std::collections::HashMap;
+use hashbrown::HashTable;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use trandb_api::boxed;
@@ -85,7 +84,7 @@ pub struct SqlTransaction {
     locked_new: usize,
     buffered: Vec<(Mutation, Option<DuplicateError>)>,
     /// The position of each key among the buffered writes.
-    buffer_positions: HashMap<Key, usize, FixedState>,
+    buffer_positions: HashTable<usize>,
     bytes: usize,
     /// The first inserted keys, to report a duplicate if another transaction has inserted one of them too.
     new: Vec<(Key, DuplicateError)>,
@@ -133,7 +132,7 @@ impl SqlTransaction {
             locks,
             locked_new: 0,
             buffered: Vec::new(),
-            buffer_positions: HashMap::default(),
+            buffer_positions: HashTable::new(),
             bytes: 0,
             new: Vec::new(),
             has_one_statement: false,

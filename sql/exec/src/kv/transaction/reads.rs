@@ -3,6 +3,7 @@
 use super::SqlTransaction;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use std::slice::from_ref;
 use std::sync::Arc;
 use trandb_api::boxed;
 use trandb_sql_catalog::store::{Page, Range, ReadMode};
@@ -22,27 +23,26 @@ impl SqlTransaction {
     pub fn get<'a>(
         &'a mut self,
         keyspace: &'a Arc<str>,
-        key: Bytes,
+        key: &'a Bytes,
         read_mode: ReadMode,
     ) -> BoxFuture<'a, Result<Option<Bytes>>> {
         boxed(|| async move {
             self.check_access(keyspace)?;
             if self.views.has_images(keyspace, read_mode) {
-                return Ok(self.get_all(keyspace, vec![key], read_mode).await?.pop().flatten());
+                return Ok(self.get_all(keyspace, from_ref(key), read_mode).await?.pop().flatten());
             }
-            let key = (keyspace.clone(), key);
-            if let Some(&position) = self.buffer_positions.get(&key) {
+            if let Some(position) = self.buffer_position(keyspace, key) {
                 if let (put, None) = &self.buffered[position] {
                     return Ok(put.value.clone());
                 }
                 self.flush().await?;
             }
-            let tracked = self.tracks_reads(keyspace, read_mode).then(|| [key.1.clone()]);
+            let is_tracked = self.tracks_reads(keyspace, read_mode);
             let read_mode = self.store_read_mode(read_mode);
-            let value = self.destinations.get(keyspace, key.1, read_mode).await?;
+            let value = self.destinations.get(keyspace, key, read_mode).await?;
             self.check_read(keyspace, read_mode).await?;
-            if let Some(keys) = tracked {
-                self.note_reads(keyspace, &keys, std::slice::from_ref(&value)).await?;
+            if is_tracked {
+                self.note_reads(keyspace, from_ref(key), from_ref(&value)).await?;
             }
             Ok(value)
         })
@@ -52,20 +52,20 @@ impl SqlTransaction {
     pub fn get_all<'a>(
         &'a mut self,
         keyspace: &'a Arc<str>,
-        keys: Vec<Bytes>,
+        keys: &'a [Bytes],
         read_mode: ReadMode,
     ) -> BoxFuture<'a, Result<Vec<Option<Bytes>>>> {
         boxed(|| async move {
-            self.flush_keys(keyspace, &keys).await?;
+            self.flush_keys(keyspace, keys).await?;
             let (has_images, is_tracked) =
                 (self.views.has_images(keyspace, read_mode), self.tracks_reads(keyspace, read_mode));
-            let mut values = self.destinations.get_all(keyspace, &keys, read_mode).await?;
+            let mut values = self.destinations.get_all(keyspace, keys, read_mode).await?;
             self.check_read(keyspace, read_mode).await?;
             if is_tracked {
-                self.note_reads(keyspace, &keys, &values).await?;
+                self.note_reads(keyspace, keys, &values).await?;
             }
             if has_images {
-                Box::pin(self.views.correct_values(keyspace, &keys, &mut values)).await?;
+                Box::pin(self.views.correct_values(keyspace, keys, &mut values)).await?;
             }
             Ok(values)
         })

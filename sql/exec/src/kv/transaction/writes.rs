@@ -4,7 +4,9 @@
 
 use super::{Key, SqlTransaction};
 use bytes::Bytes;
+use foldhash::fast::FixedState;
 use futures_util::future::BoxFuture;
+use std::hash::BuildHasher;
 use std::sync::Arc;
 use trandb_api::boxed;
 use trandb_sql_catalog::encoding::LARGE_VALUES;
@@ -25,6 +27,10 @@ pub(super) const LOCKED_NEW_MAX: usize = 10_000;
 
 /// New keys without a lock that are remembered up to the commit.
 const NEW_MAX: usize = 1024;
+
+fn hash_of(keyspace: &str, key: &[u8]) -> u64 {
+    FixedState::default().hash_one((keyspace, key))
+}
 
 impl SqlTransaction {
     /// Writes keys in order, stopping at the first that must be new but exists. Returns the number written. After an error none is written.
@@ -84,8 +90,7 @@ impl SqlTransaction {
             }
             self.destinations.kv.note_keys(keyspace, std::slice::from_ref(&key));
             self.locks.note_write(keyspace, &key);
-            let known = (keyspace.clone(), key.clone());
-            let position = self.buffer_positions.get(&known).copied();
+            let position = self.buffer_position(keyspace, &key);
             self.views.note_write(keyspace, &key, position.map(|position| &self.buffered[position].0.value));
             // A key that the transaction has just deleted is free, and others cannot take it before the commit.
             if let Some(position) = position
@@ -100,10 +105,10 @@ impl SqlTransaction {
             if is_full || position.is_some() {
                 self.flush().await?;
             }
-            self.buffer_positions.insert(known, self.buffered.len());
             let put = Mutation::new(keyspace.clone(), key, value, duplicate_error.is_some());
             self.bytes += put.key.len() + put.value.as_ref().map_or(0, Bytes::len);
             self.buffered.push((put, duplicate_error));
+            self.index_buffered(self.buffered.len() - 1);
             Ok(())
         })
     }
@@ -259,8 +264,28 @@ impl SqlTransaction {
     /// Flushes the buffer if it contains one of these keys.
     pub(super) async fn flush_keys(&mut self, keyspace: &Arc<str>, keys: &[Bytes]) -> Result<()> {
         self.check_access(keyspace)?;
-        let waits = |key: &Bytes| self.buffer_positions.contains_key(&(keyspace.clone(), key.clone()));
-        if self.buffer_positions.is_empty() || !keys.iter().any(waits) { Ok(()) } else { self.flush().await }
+        let is_buffered = keys.iter().any(|key| self.buffer_position(keyspace, key).is_some());
+        if is_buffered { self.flush().await } else { Ok(()) }
+    }
+
+    /// Lets [`Self::buffer_position`] find a buffered write, unless it belongs to the change log.
+    pub(super) fn index_buffered(&mut self, position: usize) {
+        let hash = |&at: &usize| hash_of(&self.buffered[at].0.keyspace, &self.buffered[at].0.key);
+        if self.buffered[position].0.record.is_none() {
+            self.buffer_positions.insert_unique(hash(&position), position, hash);
+        }
+    }
+
+    /// The position of a key among the buffered writes.
+    pub(super) fn buffer_position(&self, keyspace: &str, key: &[u8]) -> Option<usize> {
+        if self.buffer_positions.is_empty() {
+            return None;
+        }
+        let is_it = |&position: &usize| {
+            let (put, _) = &self.buffered[position];
+            put.key == key && *put.keyspace == *keyspace
+        };
+        self.buffer_positions.find(hash_of(keyspace, key), is_it).copied()
     }
 
     /// Flushes the buffered writes if a scan of this keyspace has to see some of them.

@@ -82,8 +82,7 @@ impl Task {
                     .await?[0]
                     .is_some();
                 if exec.store.has_single_snapshot()
-                    && exec.store.get(keyspace, marker.clone(), ReadMode::Current).await?.is_some()
-                        != is_marked
+                    && exec.store.get(keyspace, &marker, ReadMode::Current).await?.is_some() != is_marked
                 {
                     return Err(concurrent_update());
                 }
@@ -209,7 +208,7 @@ impl Task {
             self.lock(&table.rows.keyspace, &keys, Lock::Present(LockMode::Exclusive), exec).await?;
         if exec.store.has_single_snapshot()
             && !keys.is_empty()
-            && exec.store.get_all(&table.rows.keyspace, keys.clone(), ReadMode::Checked).await? != values
+            && exec.store.get_all(&table.rows.keyspace, &keys, ReadMode::Checked).await? != values
         {
             return Err(concurrent_update());
         }

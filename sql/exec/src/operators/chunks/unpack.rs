@@ -95,8 +95,8 @@ async fn unpack_rows<'r>(
 ) -> Result<Option<Vec<Seen<'r>>>> {
     // All reads below must have one timestamp, which the locks of a flush would advance.
     exec.store.flush().await?;
-    let keys = rows.iter().map(|(key, _)| Bytes::clone(key)).collect();
-    let plain = exec.store.get_all(&table.rows.keyspace, keys, ReadMode::Current).await?;
+    let keys: Vec<_> = rows.iter().map(|(key, _)| Bytes::clone(key)).collect();
+    let plain = exec.store.get_all(&table.rows.keyspace, &keys, ReadMode::Current).await?;
     let mut missing: BTreeMap<_, _> =
         rows.iter().zip(plain).filter_map(|(row, value)| value.is_none().then_some(*row)).collect();
 

@@ -82,7 +82,7 @@ pub fn has_records<'f>(log: &'f Arc<str>, store: &'f mut SqlTransaction) -> BoxF
 
 /// The first time that a real-time aggregate computes from its source.
 pub(crate) async fn watermark(log: &Arc<str>, ty: Type, exec: &mut Exec<'_>) -> Result<Value> {
-    let stored = exec.store.get(log, STATE_KEY.clone(), ReadMode::Snapshot).await?;
+    let stored = exec.store.get(log, &STATE_KEY, ReadMode::Snapshot).await?;
     let state: State = stored.map(decode).transpose()?.unwrap_or_default();
     let retained = state.frozen.iter().next_back().map(|range| range.end().saturating_add(1));
     Ok(value_at(state.open.max(retained).unwrap_or(i64::MIN), ty))
@@ -112,7 +112,7 @@ pub fn dumped_state<'f>(
     store: &'f mut SqlTransaction,
 ) -> BoxFuture<'f, Result<Option<State>>> {
     Box::pin(async move {
-        let stored = store.get(&aggregate.log, STATE_KEY.clone(), ReadMode::Snapshot).await?;
+        let stored = store.get(&aggregate.log, &STATE_KEY, ReadMode::Snapshot).await?;
         let mut copy = LockedState::of(aggregate, stored)?;
         if copy.is_new() {
             return Ok(None);

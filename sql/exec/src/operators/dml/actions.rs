@@ -166,7 +166,7 @@ async fn retire_keys(
     let mut are_retired = vec![true; changes.len()];
     for ((keyspace, may_be_replaced), (positions, mut entries)) in groups {
         if may_be_replaced {
-            let values = exec.store.get_all(keyspace, entries.clone(), ReadMode::Current).await?;
+            let values = exec.store.get_all(keyspace, &entries, ReadMode::Current).await?;
             positions.iter().zip(&values).for_each(|(at, value)| are_retired[*at] = value.is_none());
             entries = entries
                 .into_iter()
@@ -254,7 +254,7 @@ async fn require_no_children(change: &ParentChange, exec: &mut Exec<'_>) -> Resu
 async fn report_child(change: &ParentChange, action: OnChange, exec: &mut Exec<'_>) -> Result<()> {
     if action == OnChange::NoAction
         && let Some((keyspace, entry)) = change.entry()
-        && exec.store.get(keyspace, entry, ReadMode::Current).await?.is_some()
+        && exec.store.get(keyspace, &entry, ReadMode::Current).await?.is_some()
     {
         return Ok(());
     }

@@ -322,7 +322,7 @@ impl Search {
             let unread = locks.iter().zip(&mut children).filter(|(_, child)| child.locked.is_none());
             let (keys, unread): (Vec<_>, Vec<_>) =
                 unread.map(|((_, key, _), child)| (key.clone(), child)).unzip();
-            let values = exec.store.get_all(keyspace, keys, ReadMode::Current).await?;
+            let values = exec.store.get_all(keyspace, &keys, ReadMode::Current).await?;
             unread.into_iter().zip(values).for_each(|(child, value)| child.seen = value);
         }
 

@@ -322,7 +322,7 @@ async fn read_all(
         }
     }
     for (keyspace, (positions, keys)) in groups {
-        let found = exec.store.get_all(keyspace, keys, read_mode).await?;
+        let found = exec.store.get_all(keyspace, &keys, read_mode).await?;
         positions.into_iter().zip(found).for_each(|(position, value)| values[position] = value);
     }
     Ok(values)

@@ -129,7 +129,7 @@ pub(super) async fn find_violations(
     for ((position, values, own), location) in rows.iter().zip(&added) {
         let Some((key, other)) = search.conflict((values, location), own, exec).await? else { continue };
         // The transaction may have changed the row since it was queued.
-        let entry = exec.store.get(&constraint.index.keyspace, own[0].clone(), ReadMode::Current).await?;
+        let entry = exec.store.get(&constraint.index.keyspace, &own[0], ReadMode::Current).await?;
         let Some(entry) = entry else { continue };
         if constraint.decode(&entry)?.is_some_and(|current| !equal(&current, values)) {
             continue;

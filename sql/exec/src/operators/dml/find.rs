@@ -239,9 +239,7 @@ impl<'p> ToChange<'p> {
         if let Plan::Scan(scan) = plan
             && part.change.target == TargetKind::Table
             && part.is_whole_statement
-            && let Some(row) =
-                lock_by_key(scan, mode, !part.change.exprs().into_iter().any(Expr::needs_database), exec)
-                    .await?
+            && let Some(row) = lock_by_key(scan, mode, !part.change.facts().needs_database, exec).await?
         {
             let candidate = row.map(|(found, newest)| Candidate {
                 member: part.writer.members.root.clone(),

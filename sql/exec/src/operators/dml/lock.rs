@@ -67,8 +67,7 @@ async fn await_row(table: &Table, key: Bytes, exec: &mut Exec<'_>) -> Result<Opt
     };
     let Some(value) = found else { return Ok(None) };
     if exec.store.has_single_snapshot()
-        && exec.store.get(&table.rows.keyspace, key.clone(), ReadMode::Checked).await?.as_ref()
-            != Some(&value)
+        && exec.store.get(&table.rows.keyspace, &key, ReadMode::Checked).await?.as_ref() != Some(&value)
     {
         return Err(concurrent_update());
     }
@@ -80,7 +79,7 @@ async fn await_locked_row(table: &Table, key: &Bytes, exec: &mut Exec<'_>) -> Re
     let (keyspace, database) = (&table.rows.keyspace, exec.database.clone());
     // A row that is being changed must not be read: above `READ COMMITTED`, the commit would fail for that.
     if is_only_locked(keyspace, key, &*database).await
-        && let Some(value) = exec.store.get(keyspace, key.clone(), ReadMode::Current).await?
+        && let Some(value) = exec.store.get(keyspace, key, ReadMode::Current).await?
     {
         return Ok(Some(value));
     }

@@ -44,7 +44,7 @@ pub(super) async fn lock_remote_rows(
         return Ok((keys, LockResult::Done));
     }
     let filter = match &scan.filter {
-        Some(_) if !scan.tests_only_key() => match row_filter(scan, exec)? {
+        Some(_) if !scan.facts().tests_only_key => match row_filter(scan, exec)? {
             None => return Ok((keys, LockResult::Done)),
             filter => filter,
         },
@@ -69,13 +69,14 @@ async fn filtered(
         return Ok(None);
     };
     let found: Row = row.values.iter().cloned().chain([row.version.into()]).collect();
-    Ok(exec.condition_holds(scan.filter.as_ref(), &found).await?.then_some((found, row)))
+    let filter = scan.filter.as_ref().filter(|_| !scan.facts().is_filter_implied);
+    Ok(exec.condition_holds(filter, &found).await?.then_some((found, row)))
 }
 
 /// The result of a lock request for a row whose latest version fails the scan's filter. None if it passes.
 async fn unless_passing(scan: &Scan, key: &Bytes, exec: &mut Exec<'_>) -> Result<Option<LockResult>> {
     let reads_one_key = std::mem::replace(&mut exec.store.views.current.reads_one_key, true);
-    let value = exec.store.get(&scan.table.rows.keyspace, key.clone(), ReadMode::Snapshot).await;
+    let value = exec.store.get(&scan.table.rows.keyspace, key, ReadMode::Snapshot).await;
     exec.store.views.current.reads_one_key = reads_one_key;
     let value = value?;
     let passes = filtered(scan, key.clone(), value.clone(), exec).await?.is_some();
@@ -93,17 +94,17 @@ pub(super) async fn lock_by_key(
     exec: &mut Exec<'_>,
 ) -> Result<Option<Option<(Row, StoredRow)>>> {
     let began = exec.measuring_time();
-    let tries_latest = !exec.store.has_single_snapshot() && scan.reads_one_key() && is_only_read;
+    let tries_latest = !exec.store.has_single_snapshot() && scan.facts().reads_one_key && is_only_read;
     let keyspace = &scan.table.rows.keyspace;
-    let key = match tries_latest && (scan.tests_only_key() || is_by_primary_key(scan)) {
+    let key = match tries_latest && (scan.facts().tests_only_key || is_by_primary_key(scan)) {
         true => key_of(scan, &NO_OUTER, exec).await?,
         false => None,
     };
     let is_filtered_here =
-        |key: &Bytes| scan.tests_only_key() || !exec.database.is_remote(keyspace, from_ref(key));
+        |key: &Bytes| scan.facts().tests_only_key || !exec.database.is_remote(keyspace, from_ref(key));
     let (key, locked) = if let Some(key) = key.filter(is_filtered_here) {
         exec.check()?;
-        let failing = match scan.tests_only_key() {
+        let failing = match scan.facts().tests_only_key {
             true => None,
             false => Box::pin(unless_passing(scan, &key, exec)).await?,
         };

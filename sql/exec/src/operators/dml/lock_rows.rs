@@ -171,7 +171,7 @@ fn single_row_scan<'p>(plan: &'p Plan, locked: &LockedTable) -> Option<&'p Scan>
             single_row_scan(input, locked)
         }
         Plan::Scan(scan)
-            if scan.table.id == locked.table.id && scan.reads_one_key() && is_by_primary_key(scan) =>
+            if scan.table.id == locked.table.id && scan.facts().reads_one_key && is_by_primary_key(scan) =>
         {
             Some(scan)
         }
@@ -196,7 +196,7 @@ async fn has_own_change(layout: &Layout, key: &Bytes, seen: &[Value], exec: &mut
         }
     }
 
-    let value = exec.store.get(keyspace, key.clone(), ReadMode::Current).await?;
+    let value = exec.store.get(keyspace, key, ReadMode::Current).await?;
     let is_wanted = |column| layout.is_loaded(seen, column);
     let Some(now) = read_locked(&layout.table, key.clone(), value, is_wanted, exec).await? else {
         return Ok(true);

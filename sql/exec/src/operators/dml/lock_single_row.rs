@@ -45,7 +45,7 @@ pub async fn lock_single_row(plan: &Plan, exec: &mut Exec<'_>) -> Result<Option<
         && locked.table.id == scan.table.id
         && scan.reader.is_none()
         && scan.has_version
-        && scan.reads_one_key()
+        && scan.facts().reads_one_key
         && is_by_primary_key(scan);
     if !applies {
         return Ok(None);

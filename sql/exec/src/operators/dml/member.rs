@@ -6,13 +6,13 @@ use crate::operators::Exec;
 use bytes::Bytes;
 use std::borrow::Cow;
 use std::collections::BTreeMap;
-use std::sync::{Arc, OnceLock};
+use std::sync::{Arc, OnceLock, PoisonError};
 use trandb_sql_catalog::definitions::publications::Operation;
 use trandb_sql_catalog::definitions::{Catalog, ObjectId, Partitions, Table};
 use trandb_sql_catalog::row_version::RowVersion;
 use trandb_sql_catalog::stored::row_key;
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_expr::plan::{Expr, Rules, TargetKind};
+use trandb_sql_expr::plan::{Change, Expr, Rules, TargetKind};
 use trandb_sql_planner::bind::{default_value, partition_key, write_rules};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Row, Value, to_text};
@@ -143,7 +143,26 @@ impl Members {
             row_id: None,
             references: OnceLock::new(),
         });
+        Self::with_root(root, kind)
+    }
+
+    fn with_root(root: Arc<Member>, kind: TargetKind) -> Self {
         Self { root, kind, descendants: BTreeMap::new(), levels: BTreeMap::new() }
+    }
+
+    /// The executions of a change with one catalog share its root, and so find the foreign keys to it once.
+    pub(super) fn of_change(change: &Change, catalog: &Arc<Catalog>) -> Self {
+        let mut target = change.facts().target.lock().unwrap_or_else(PoisonError::into_inner);
+        let known = target.as_ref().filter(|(of, _)| of.as_ptr() == Arc::as_ptr(catalog));
+        if let Some(root) = known.and_then(|(_, root)| root.clone().downcast::<Member>().ok())
+            && Arc::ptr_eq(root.table(), &change.table)
+            && Arc::ptr_eq(&root.rules, &change.rules)
+        {
+            return Self::with_root(root, change.target);
+        }
+        let new = Self::new(&change.table, change.target, change.rules.clone());
+        *target = Some((Arc::downgrade(catalog), new.root.clone()));
+        new
     }
 
     pub(super) fn get(&mut self, table: &Arc<Table>, environment: &Environment) -> Result<Arc<Member>> {

@@ -116,8 +116,8 @@ pub(super) async fn follow(
 ) -> Result<Option<Vec<Option<StoredRow>>>> {
     let table = &layout.table;
 
-    let keys = gone.iter().map(|(key, _)| record_key(table, key)).collect();
-    let records = exec.store.get_all(&CATALOG.into(), keys, ReadMode::Current).await?;
+    let keys: Vec<_> = gone.iter().map(|(key, _)| record_key(table, key)).collect();
+    let records = exec.store.get_all(&CATALOG.into(), &keys, ReadMode::Current).await?;
     let of_sessions = session_records(table, exec).await?;
     let mut rows = Vec::with_capacity(gone.len());
     for (&sought, record) in gone.iter().zip(records) {
@@ -140,7 +140,7 @@ pub(super) async fn follow(
             let Some(next) = next else { break };
             key = next;
             let is_sought = |row: &StoredRow| is_same_row(table, sought, row);
-            let value = exec.store.get(&table.rows.keyspace, key.clone(), ReadMode::Current).await?;
+            let value = exec.store.get(&table.rows.keyspace, &key, ReadMode::Current).await?;
             // Another row may have that key by now, and must not be locked.
             if is_version_of(table, sought, &key, value, exec).await? {
                 let locked = exec.try_lock(&table.rows.keyspace, &key, Lock::Present(mode), wait).await?;
@@ -177,8 +177,8 @@ impl Record {
 /// The records that may be about the row at a key.
 async fn records_for(table: &Table, key: &[u8], exec: &mut Exec<'_>) -> Result<Vec<Record>> {
     let (mut records, slot) = (session_records(table, exec).await?, record_key(table, key));
-    if let Some(bytes) = exec.store.get(&CATALOG.into(), slot.clone(), ReadMode::Current).await? {
-        let at_snapshot = exec.store.get(&CATALOG.into(), slot, ReadMode::Snapshot).await?;
+    if let Some(bytes) = exec.store.get(&CATALOG.into(), &slot, ReadMode::Current).await? {
+        let at_snapshot = exec.store.get(&CATALOG.into(), &slot, ReadMode::Snapshot).await?;
         records.push(Record::new(bytes, at_snapshot.as_ref(), exec));
     }
     Ok(records)
@@ -248,7 +248,7 @@ async fn search(table: &Table, sought: SeenRow<'_>, exec: &mut Exec<'_>) -> Resu
                 continue;
             }
             // Another row may have the same identity by chance.
-            let earlier = exec.store.get(keyspace, key.clone(), ReadMode::Snapshot).await?;
+            let earlier = exec.store.get(keyspace, &key, ReadMode::Snapshot).await?;
             if key == *sought.0 || !is_version_of(table, sought, &key, earlier, exec).await? {
                 return Ok(Some(key));
             }
@@ -286,7 +286,7 @@ pub async fn require_fetched_key(table: &Table, fetched: &[Value], exec: &mut Ex
 
     // A trigger or a policy has skipped the row.
     let keyspace = &table.rows.keyspace;
-    let value = exec.store.get(keyspace, fetched_key.clone(), ReadMode::Snapshot).await?;
+    let value = exec.store.get(keyspace, &fetched_key, ReadMode::Snapshot).await?;
     if is_version_of(table, sought, &fetched_key, value, exec).await? {
         return Ok(());
     }

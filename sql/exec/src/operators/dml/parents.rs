@@ -135,7 +135,7 @@ async fn exist_in_table(key: &ForeignKey, wanted: &[&[Value]], exec: &mut Exec<'
     if index.id != to.rows.id {
         entries = lock_rows_of(entries, to, index, exec).await?;
     } else if has_single_snapshot {
-        let seen = exec.store.get_all(&index.keyspace, entries.clone(), ReadMode::Snapshot).await?;
+        let seen = exec.store.get_all(&index.keyspace, &entries, ReadMode::Snapshot).await?;
         entries = present(entries, seen);
     }
     let found = exec.store.lock(&index.keyspace, &entries, KEY_SHARE).await?;
@@ -163,7 +163,7 @@ async fn lock_rows_of(
     let mut locked = Vec::new();
     loop {
         // An entry may lead to another row after the wait.
-        let rows = exec.store.get_all(&index.keyspace, entries.clone(), ReadMode::Current).await?;
+        let rows = exec.store.get_all(&index.keyspace, &entries, ReadMode::Current).await?;
         if rows == locked {
             return Ok(present(entries, rows));
         }

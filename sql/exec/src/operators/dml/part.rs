@@ -55,13 +55,13 @@ pub(super) struct Part<'a> {
 }
 
 impl<'a> Part<'a> {
-    pub(super) fn new(change: &'a Change, filter: Option<&'a Expr>) -> Self {
+    pub(super) fn new(change: &'a Change, filter: Option<&'a Expr>, exec: &Exec<'_>) -> Self {
         Self {
             change,
             filter,
             incoming: Vec::new(),
             is_whole_statement: true,
-            writer: Writer::of_change(change),
+            writer: Writer::of_change(change, &exec.environment.catalog),
             changed: Changed::default(),
         }
     }
@@ -75,7 +75,8 @@ impl<'a> Part<'a> {
     ) -> Result<()> {
         let mut rows = ToChange::find(found, LockMode::Update, self, exec).await?;
         // A volatile function sees the rows that the statement has changed already. Subqueries and other functions must not.
-        let needs_database = assignments.iter().any(|(_, expr)| expr.needs_database());
+        let needs_database =
+            self.change.facts().needs_database && assignments.iter().any(|(_, expr)| expr.needs_database());
         let is_volatile = needs_database && assignments.iter().any(|(_, expr)| expr.calls_volatile_routine());
         if is_volatile {
             exec.hide_own_writes();

@@ -283,7 +283,7 @@ pub(super) async fn still_refers(
     wanted: &[Value],
     exec: &mut Exec<'_>,
 ) -> Result<bool> {
-    let value = exec.store.get(&table.rows.keyspace, place.clone(), ReadMode::Current).await?;
+    let value = exec.store.get(&table.rows.keyspace, place, ReadMode::Current).await?;
     let now =
         super::large::read_locked(table, place.clone(), value, |id| key.columns.contains(&id), exec).await?;
     Ok(now.is_some_and(|now| equal(&columns(table, &key.columns, &now.values), wanted)))

@@ -24,7 +24,7 @@ const EVENTS: [TriggerEvent; 3] = [TriggerEvent::Insert, TriggerEvent::Update, T
 pub fn run<'f>(change: &'f Change, exec: &'f mut Exec<'_>) -> BoxFuture<'f, Result<Changed>> {
     boxed(|| async move {
         begin(change.has_overlap, exec);
-        let done = run_rows(Part::new(change, None), exec).await;
+        let done = run_rows(Part::new(change, None, exec), exec).await;
         finish(done, exec).await
     })
 }
@@ -52,7 +52,7 @@ async fn run_late_ctes(plan: &Plan, exec: &mut Exec<'_>) -> Result<()> {
 
 /// Runs one of the changes of a statement. Its foreign keys and `AFTER` triggers wait for the end of the statement.
 pub(crate) async fn run_part(change: &Change, exec: &mut Exec<'_>) -> Result<Changed> {
-    run_rows(Part { is_whole_statement: false, ..Part::new(change, None) }, exec).await
+    run_rows(Part { is_whole_statement: false, ..Part::new(change, None, exec) }, exec).await
 }
 
 /// Inserts a batch of `COPY FROM`, and returns the number of rows. All batches are one statement, whose state is `written`.
@@ -67,7 +67,7 @@ pub fn run_copy_batch<'f>(
         exec.charge(written.queued_bytes())?;
         exec.scratch = written.scratch.take();
         exec.written = Some(std::mem::take(written));
-        let done = run_rows(Part { incoming, ..Part::new(change, condition) }, exec)
+        let done = run_rows(Part { incoming, ..Part::new(change, condition, exec) }, exec)
             .await
             .map(|changed| changed.count);
         if is_last || done.is_err() {
@@ -120,6 +120,8 @@ async fn run_rows(mut part: Part<'_>, exec: &mut Exec<'_>) -> Result<Changed> {
     for event in events.iter().rev() {
         Box::pin(part.writer.firing.after_statement(&part.writer.members.root, *event, exec)).await?;
     }
-    run_late_ctes(change.source(), exec).await?;
+    if change.facts().has_late_ctes {
+        run_late_ctes(change.source(), exec).await?;
+    }
     Ok(part.changed)
 }

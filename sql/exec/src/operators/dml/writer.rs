@@ -9,7 +9,7 @@ use crate::row_ids::place_beside_writes;
 use std::sync::Arc;
 use trandb_sql_catalog::counters::Event;
 use trandb_sql_catalog::definitions::publications::Operation;
-use trandb_sql_catalog::definitions::{Table, TriggerEvent};
+use trandb_sql_catalog::definitions::{Catalog, Table, TriggerEvent};
 use trandb_sql_catalog::store::{Lock, LockMode};
 use trandb_sql_catalog::stored::{StoredRow, row_key};
 use trandb_sql_expr::plan::{Change, CheckedRow, RowCheck, TargetKind};
@@ -38,8 +38,8 @@ impl<'a> Writer<'a> {
         Self { members, checks: &[], firing, may_move: true }
     }
 
-    pub(super) fn of_change(change: &'a Change) -> Self {
-        let members = Members::new(&change.table, change.target, change.rules.clone());
+    pub(super) fn of_change(change: &'a Change, catalog: &Arc<Catalog>) -> Self {
+        let members = Members::of_change(change, catalog);
         let may_fire = change.target != TargetKind::Table || !change.table.triggers.is_empty();
         let updated = if may_fire { change.updated_places() } else { Vec::new() };
         Self { checks: &change.checks, ..Self::new(members, Firing { updated }) }

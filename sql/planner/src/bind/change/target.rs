@@ -65,6 +65,7 @@ impl Draft {
             checks: Vec::new(),
             has_overlap: false,
             returning: None,
+            derived: Default::default(),
         };
         Self {
             change,

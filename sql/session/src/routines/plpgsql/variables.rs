@@ -138,7 +138,12 @@ impl Interpreter<'_> {
     }
 
     pub(super) fn convert(&mut self, (value, ty): Typed, to: Declared) -> Result<Value> {
-        if (ty, Modifier::NONE) == to {
+        let fits = match (&value, to.0) {
+            (Value::Int(number), Type::Int4) => i32::try_from(*number).is_ok(),
+            (Value::Int(_), Type::Int8) => true,
+            _ => false,
+        };
+        if (if fits && ty.is_integer() { to.0 } else { ty }, Modifier::NONE) == to {
             Ok(value)
         } else {
             convert((value, ty), to, &self.call.environment())
