@@ -60,3 +60,13 @@ pub(crate) fn qualified(dialect: Dialect) -> Level {
         Dialect::Stored => LIKE,
     }
 }
+
+/// Whether the stored format reads a binary and a prefix operator, as in `2^-1`. PostgreSQL reads one operator, which does not exist.
+pub(crate) fn are_two_operators(first: &str, rest: &str) -> bool {
+    matches!((first, rest), ("^", "-" | "+" | "~") | ("=" | "+" | "*" | "/", "~" | "@"))
+}
+
+/// Whether the stored format reads an infix operator as [two](are_two_operators).
+pub(crate) fn is_split_when_stored(operator: &str) -> bool {
+    operator.split_at_checked(1).is_some_and(|(first, rest)| are_two_operators(first, rest))
+}

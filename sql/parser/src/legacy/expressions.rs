@@ -2,14 +2,10 @@
 
 use super::editor::{Clause, Editor};
 use crate::literal::{is_interval_unit, is_plain_number};
+use crate::precedence::are_two_operators;
 use crate::token::Kind;
 
 const INTERVAL_FIELDS: &str = "year|month|day|hour|minute|second";
-
-/// Whether the release read a binary and a prefix operator, as in `2^-1`. PostgreSQL reads one operator, which does not exist.
-pub(super) fn are_two_operators(first: &str, rest: &str) -> bool {
-    matches!((first, rest), ("^", "-" | "+" | "~") | ("=" | "+" | "*" | "/", "~" | "@"))
-}
 
 impl Editor<'_> {
     pub(super) fn translate_expressions(&mut self) {

@@ -24,7 +24,7 @@ use crate::ast::Statement;
 use crate::cst::Node;
 use crate::error::Result;
 use crate::literal::is_interval_unit;
-use crate::precedence::Dialect;
+use crate::precedence::{Dialect, is_split_when_stored};
 use crate::token::significant;
 use crate::{Script, repair};
 use editor::{Editor, Translation};
@@ -154,9 +154,7 @@ fn may_be_misread(root: Node<'_>, dialect: Dialect) -> bool {
     let (mut keyword, mut value) = (root, root);
     let is = |token: Node<'_>, word: &str| token.text().eq_ignore_ascii_case(word);
     root.descendants().any(|node| match node.kind() {
-        CUSTOM_OP => {
-            node.text().split_at_checked(1).is_some_and(|(a, b)| expressions::are_two_operators(a, b))
-        }
+        CUSTOM_OP => is_split_when_stored(node.text()),
         CALL_EXPR => node.tokens().next().is_some_and(|name| is(name, "value")),
         CONFLICT_ON_INDEX => {
             node.nodes().take(1).flat_map(Node::nodes).any(|key| key.text().starts_with('\''))

@@ -5,7 +5,7 @@ use crate::ast::{
     Accessor, Call, CallSyntax, Expr, Frame, FrameBound, FrameExclusion, FrameUnit, IsTest, LikeKind,
     Literal, Over, SortBy, TypedLiteral, WindowSpec,
 };
-use crate::precedence::{self, Dialect, Level};
+use crate::precedence::{self, Dialect, Level, is_split_when_stored};
 use std::fmt::{Display, Formatter, Result};
 
 /// The least and the greatest precedence that an expression has in any dialect.
@@ -21,7 +21,10 @@ fn levels(expr: &Expr) -> (Level, Level) {
         }
         Expr::Binary { schema: Some(_), .. } => precedence::qualified(dialect),
         Expr::Binary { operator, .. } | Expr::Quantified { operator, .. } => {
-            precedence::infix(operator, dialect)
+            match is_split_when_stored(operator) {
+                true => precedence::qualified(dialect),
+                false => precedence::infix(operator, dialect),
+            }
         }
         Expr::Prefix { operator, .. } => precedence::prefix(operator, dialect),
         Expr::AtTimeZone { .. } => precedence::AT_TIME_ZONE,
@@ -30,6 +33,14 @@ fn levels(expr: &Expr) -> (Level, Level) {
         _ => precedence::ATOM,
     });
     (a.min(b), a.max(b))
+}
+
+/// An infix operator, in a form that every dialect reads as one.
+fn infix(operator: &str) -> impl Display {
+    std::fmt::from_fn(move |f| match is_split_when_stored(operator) {
+        true => write!(f, "OPERATOR({operator})"),
+        false => f.write_str(operator),
+    })
 }
 
 /// An operand, in parentheses unless it binds more tightly than its operator in every dialect.
@@ -89,7 +100,7 @@ impl Display for Expr {
                 )
             }
             Self::Binary { operator, left, right, .. } => {
-                write!(f, "{} {operator} {}", self.left(left), self.right(right))
+                write!(f, "{} {} {}", self.left(left), infix(operator), self.right(right))
             }
             Self::And(operands) => self.junction(f, operands, " AND "),
             Self::Or(operands) => self.junction(f, operands, " OR "),
@@ -126,7 +137,7 @@ impl Display for Expr {
                 write!(f, "{}{} IN ({query})", self.left(operand), not(negated))
             }
             Self::Quantified { operator, left, right, all } => {
-                write!(f, "{} {operator} {} ", self.left(left), if *all { "ALL" } else { "ANY" })?;
+                write!(f, "{} {} {} ", self.left(left), infix(operator), if *all { "ALL" } else { "ANY" })?;
                 Operand { expr: right, is_bare: matches!(**right, Self::Subquery(_)) }.fmt(f)
             }
             Self::Like { kind, operand, pattern, escape, negated } => {

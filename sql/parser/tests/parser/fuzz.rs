@@ -41,6 +41,15 @@ fn check(text: &str) -> bool {
 }
 
 #[test]
+fn operators_that_the_stored_format_splits_print_as_one() {
+    for operator in ["=~", "=@", "+~", "+@", "*~", "*@", "/~", "/@", "^-", "^+", "^~"] {
+        for form in ["1 ? 2", "1 ? 2 ? 3 || 4", "1 + 2 ? 3 LIKE 4", "1 ? ANY (a)", "1 = (? 2)"] {
+            assert!(check(&format!("SELECT {}", form.replace('?', operator))), "{form} with {operator}");
+        }
+    }
+}
+
+#[test]
 fn mutated_statements_never_panic_and_print_what_they_mean() {
     let corpus = &corpus();
     let setting =
