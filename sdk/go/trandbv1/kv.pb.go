@@ -2047,7 +2047,7 @@ type WatchResponse struct {
 	Partial bool `protobuf:"varint,3,opt,name=partial,proto3" json:"partial,omitempty"`
 	// The transaction's change of the table's columns, as a JSON object. Only its last message has it.
 	Schema *string `protobuf:"bytes,4,opt,name=schema,proto3,oneof" json:"schema,omitempty"`
-	// Repeats the request's field, which nodes of earlier releases ignore.
+	// Repeats the request's field, to confirm that the node sends schema changes.
 	SchemaEvents  bool `protobuf:"varint,5,opt,name=schema_events,json=schemaEvents,proto3" json:"schema_events,omitempty"`
 	unknownFields protoimpl.UnknownFields
 	sizeCache     protoimpl.SizeCache
