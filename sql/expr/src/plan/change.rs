@@ -27,7 +27,7 @@ pub struct Change {
     pub derived: Derived<ChangeFacts>,
 }
 
-/// What the executor needs to know about a finished [`Change`].
+/// Properties of a [`Change`] that all its executions share.
 pub struct ChangeFacts {
     /// One of [`Change::exprs`] waits for the database.
     pub needs_database: bool,

@@ -34,7 +34,7 @@ pub struct Scan {
     pub derived: Derived<ScanFacts>,
 }
 
-/// What the executor needs to know about a finished [`Scan`].
+/// Properties of a [`Scan`] that all its executions share.
 #[derive(Clone, Copy)]
 pub struct ScanFacts {
     /// See [`Scan::reads_one_key`].
