@@ -143,8 +143,8 @@ enum Purpose {
 struct Pending {
     call: Call,
     purpose: Purpose,
-    /// When it was first sent, and the pause before the next retry.
-    since: Duration,
+    /// When it was first refused, and the pause before the next retry.
+    refused_at: Option<Duration>,
     pause: Duration,
 }
 
@@ -343,13 +343,9 @@ impl Commit {
         let mut effects = Vec::new();
         let Some(mut pending) = self.pending.remove(&id) else { return effects };
         if let Ok(TxnApplied::Refused(conflict)) = &answer
-            && now < pending.since + self.retry_limit(conflict, &pending.call.step)
+            && self.may_retry(now, &mut pending, conflict)
         {
             let is_staged = matches!(conflict, Conflict::Staged { .. });
-            if is_staged && self.may_wait_long {
-                (self.deadline, self.has_waited) = (now + RETRY_MAX, true);
-                pending.call.until = self.deadline;
-            }
             self.retry(now, pending, if is_staged { STAGED_PAUSE_MAX } else { BLOCKED_MAX }, &mut effects);
             return effects;
         }
@@ -537,7 +533,7 @@ impl Commit {
         let call = Call { id: self.next_id, partition, step: Arc::new(step), at: now, until };
         self.next_id += 1;
         effects.push(Effect::Send(call.clone()));
-        self.pending.insert(call.id, Pending { call, purpose, since: now, pause: BLOCKED_PAUSE });
+        self.pending.insert(call.id, Pending { call, purpose, refused_at: None, pause: BLOCKED_PAUSE });
     }
 }
 

@@ -142,6 +142,21 @@ fn blocked_commit_is_retried_and_then_aborted() {
     assert!(matches!(*next[0].step, TxnStep::Abort { .. }), "the blocker will change the key");
 }
 
+/// After a failover, the commits of a chain reach the new leader in any order.
+#[test]
+fn retries_count_from_the_first_refusal_and_leave_time_for_the_abort() {
+    for (refusals_ms, retries) in [([3_000, 3_900, 4_000], 2), ([24_500, 25_000, 25_100], 1)] {
+        let (mut commit, mut calls) = begun(&[], false);
+        let retried = refusals_ms.into_iter().take_while(|&ms| {
+            let refused = Ok(TxnApplied::Refused(Conflict::Predecessor { key: key() }));
+            calls = split(commit.handle_response(Duration::from_millis(ms), calls[0].id, refused)).1;
+            matches!(*calls[0].step, TxnStep::Commit { .. })
+        });
+        assert_eq!(retried.count(), retries, "{refusals_ms:?}");
+        assert!(matches!(*calls[0].step, TxnStep::Abort { .. }));
+    }
+}
+
 #[test]
 fn unknown_outcome_sends_no_resolves() {
     let (mut commit, prepares) = begun(&[OTHER], false);

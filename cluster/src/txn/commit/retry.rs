@@ -1,13 +1,30 @@
 //! Retries the steps of a commit that another transaction blocks.
 
-use super::{BLOCKED_MAX, Commit, Effect, LOCKED_MAX, MOVED_MAX, OLDER_MAX, Pending, STAGED_MAX, Unlocked};
+use super::{
+    BLOCKED_MAX, Commit, Effect, LOCKED_MAX, MOVED_MAX, OLDER_MAX, Pending, RETRY_MAX, STAGED_MAX, Unlocked,
+};
 use crate::timestamp::Timestamp;
 use crate::txn::step::{Conflict, Prepare, TxnStep};
 use std::time::Duration;
 
+/// Retries end this long before a step's deadline, so that the anchor can still record the abort.
+const ABORT_MARGIN: Duration = Duration::from_secs(5);
+
 impl Commit {
+    /// Whether to resend a refused step. The limit counts from its first refusal: the blocker could not proceed during a failover either.
+    pub(super) fn may_retry(&mut self, now: Duration, pending: &mut Pending, conflict: &Conflict) -> bool {
+        if now >= *pending.refused_at.get_or_insert(now) + self.retry_limit(conflict, &pending.call.step) {
+            return false;
+        }
+        if matches!(conflict, Conflict::Staged { .. }) && self.may_wait_long {
+            (self.deadline, self.has_waited) = (now + RETRY_MAX, true);
+            pending.call.until = self.deadline;
+        }
+        now + ABORT_MARGIN < pending.call.until
+    }
+
     /// How long to retry a refused step. In a wait cycle with a spilled transaction, the small or the older one gives up.
-    pub(super) fn retry_limit(&self, conflict: &Conflict, step: &TxnStep) -> Duration {
+    fn retry_limit(&self, conflict: &Conflict, step: &TxnStep) -> Duration {
         match *conflict {
             Conflict::Staged { .. } if !self.may_wait_long => LOCKED_MAX,
             Conflict::Staged { is_committed: true, .. } => STAGED_MAX,
