@@ -129,7 +129,7 @@ impl RouterState {
         }
         self.context.hub.set_instances(to_reach.instances());
         self.context.hub.set_peers(self.peer_addresses.peers(&to_reach, self.context.node));
-        self.routes.table = Arc::new(table);
+        self.routes.set_table(table);
         let is_kept = |id: &PartitionId| id.is_system() || !system.is_dropped(*id);
         if !self.routes.leads.keys().all(is_kept) {
             Arc::make_mut(&mut self.routes.leads).retain(|id, _| is_kept(id));

@@ -98,7 +98,7 @@ mod tests {
     use bytes::Bytes;
 
     fn key(text: &str) -> Bytes {
-        EncodedKey::from_parts(KeyspaceId::DEFAULT, text.as_bytes()).as_bytes().clone()
+        EncodedKey::from_parts(KeyspaceId::DEFAULT, text.as_bytes()).to_bytes()
     }
 
     #[test]

@@ -26,7 +26,7 @@ pub type KeyRange = (EncodedKey, EncodedKey);
 /// The keys that start with a prefix, within its keyspace.
 pub fn prefix_range(prefix: &EncodedKey) -> KeyRange {
     let keyspace = prefix.keyspace();
-    let end = match after_prefix(&prefix.user_key()) {
+    let end = match after_prefix(prefix.user_bytes()) {
         Some(end) => EncodedKey::from_parts(keyspace, &end),
         None => EncodedKey::from_parts(KeyspaceId(keyspace.0 + 1), b""),
     };

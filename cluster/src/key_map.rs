@@ -8,6 +8,7 @@
 use crate::key::EncodedKey;
 use std::cmp::Ordering;
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::fmt;
 use std::iter::once;
 use std::ops::Bound;
@@ -22,7 +23,7 @@ const HEAD_BYTES: usize = 16;
 type Head = (u64, u64);
 
 #[inline]
-fn head_of(key: &[u8]) -> Head {
+pub(crate) fn head_of(key: &[u8]) -> Head {
     let (Some(first), Some(last)) = (key.first_chunk(), key[..key.len().min(HEAD_BYTES)].last_chunk()) else {
         let number = key.iter().fold(0_u64, |number, byte| number << 8 | u64::from(*byte));
         return (number.checked_shl(8 * (8 - key.len() as u32)).unwrap_or(0), 0);
@@ -40,10 +41,9 @@ struct Key {
 impl Key {
     #[inline]
     fn compare(&self, head: Head, other: &[u8]) -> Ordering {
-        let own: &[u8] = self.whole.as_bytes();
-        self.head.cmp(&head).then_with(|| match own.len().min(other.len()) {
-            0..=HEAD_BYTES => own.len().cmp(&other.len()),
-            _ => own[HEAD_BYTES..].cmp(&other[HEAD_BYTES..]),
+        self.head.cmp(&head).then_with(|| match self.whole.as_bytes() {
+            own if own.len().min(other.len()) <= HEAD_BYTES => own.len().cmp(&other.len()),
+            own => own[HEAD_BYTES..].cmp(&other[HEAD_BYTES..]),
         })
     }
 }
@@ -169,10 +169,21 @@ impl<V> KeyMap<V> {
     where
         V: Default,
     {
-        match self.find(key) {
+        let Ok(value) = self.get_or_try_insert(key, || Ok::<_, Infallible>(V::default()));
+        value
+    }
+
+    /// Adds the key if it is missing, unless `new` fails.
+    #[inline]
+    pub(crate) fn get_or_try_insert<E>(
+        &mut self,
+        key: &EncodedKey,
+        new: impl FnOnce() -> Result<V, E>,
+    ) -> Result<&mut V, E> {
+        Ok(match self.find(key) {
             (leaf, Ok(position)) => &mut self.leaves[leaf].entries[position].1,
-            (leaf, Err(position)) => self.add(leaf, position, key.clone(), V::default()),
-        }
+            (leaf, Err(position)) => self.add(leaf, position, key.clone(), new()?),
+        })
     }
 
     pub(crate) fn insert(&mut self, key: EncodedKey, value: V) -> Option<V> {
@@ -202,6 +213,10 @@ impl<V> KeyMap<V> {
         self.len += 1;
         *self.finger.get_mut() = leaf * LEAF_MAX + position;
         let entries = &mut self.leaves[leaf].entries;
+        if entries.len() == entries.capacity() {
+            // Most transactions have few keys, and growing costs as much as several insertions.
+            entries.reserve_exact(if entries.is_empty() { LEAF_MAX / 8 } else { LEAF_MAX - entries.len() });
+        }
         entries.insert(position, (Key { head: head_of(key.as_bytes()), whole: key }, value));
         &mut entries[position].1
     }

@@ -27,7 +27,8 @@ use trandb_cluster::txn::{Bounds, TxnRequest, TxnResponse};
 use trandb_cluster::upgrade::{UpgradeRequest, UpgradeStatus};
 use trandb_cluster::version::ClusterVersion;
 use trandb_cluster::wire::{
-    Announcement, CheckpointReport, ClusterView, KeyOp, PackedPage, Page, ScanRequest, Topology, VerifyReport,
+    Announcement, CheckpointReport, ClusterView, KeyOp, PackedEntries, Page, ScanRequest, Topology,
+    VerifyReport,
 };
 use trandb_cluster::{
     ClusterId, EncodedKey, Error, InstanceId, KeyspaceId, NodeId, PartitionId, Timestamp, TxnId,
@@ -180,7 +181,7 @@ impl KeyValue for TestBackend {
 
     delegate! {
         fn scan(scan: ScanRequest, context: RequestContext) -> Reply<Page>;
-        fn scan_packed(scan: &ScanRequest, context: RequestContext) -> Option<PackedPage>;
+        fn scan_packed(scan: &ScanRequest, context: RequestContext) -> Option<PackedEntries>;
         fn begin_session(begin: BeginOptions, context: RequestContext)
             -> BoxFuture<'_, Result<Box<dyn Transaction>, Error>>;
         fn ingest(batches: Vec<SortedBatch>, context: RequestContext) -> Reply<bool>;

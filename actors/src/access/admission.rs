@@ -209,7 +209,7 @@ impl Admission<'_> {
         self,
         scan: &ScanRequest,
         context: &RequestContext,
-    ) -> Option<trandb_cluster::wire::PackedPage> {
+    ) -> Option<trandb_cluster::wire::PackedEntries> {
         let rules = Authorizer::of(self.kv).current_rules().ok()?;
         if rules.need_no_checks() {
             return self.kv.scan_packed(scan, context);
@@ -375,6 +375,7 @@ impl Admission<'_> {
     /// Whether [`Self::admit_session_op`] would admit an operation on a keyspace, and neither charge nor audit it.
     pub(crate) fn admits_unmetered(
         self,
+        rules: &Rules,
         keyspace: KeyspaceId,
         locks: bool,
         context: &RequestContext,
@@ -382,8 +383,6 @@ impl Admission<'_> {
         if self.context.check_caught_up().is_err() {
             return false;
         }
-        let routes = self.context.routes.borrow();
-        let rules = routes.table.rules();
         if rules.need_no_checks() {
             return true;
         }

@@ -236,7 +236,7 @@ impl Authorizer<'_> {
             let key = EncodedKey::new(keyspace, &Key::of(keyspace, key.key.clone())?);
             rules.check(user, &Permission::Key(rights, &key))?;
             if let Some(at) = at.filter(|_| rights.contains(&Read)) {
-                rules.check_since(user, (Read, keyspace, &key.user_key()), at)?;
+                rules.check_since(user, (Read, keyspace, key.user_bytes()), at)?;
             }
             self.protect_rows(rules, user, keyspace)
         };

@@ -105,7 +105,7 @@ impl Load {
                 sample.pop_front();
             }
             // A copy, because the key shares the buffer of its request.
-            sample.push_back(EncodedKey::from_parts(key.keyspace(), &key.user_key()));
+            sample.push_back(EncodedKey::copied(key.as_bytes()));
         }
     }
 

@@ -45,6 +45,16 @@ impl LocalReplicas {
         self.local.load().get(&id).cloned()
     }
 
+    /// Uses that replica briefly, without counting a reference.
+    #[inline]
+    pub(crate) fn with<T>(
+        &self,
+        id: PartitionId,
+        visit: impl FnOnce(&ReplicaState) -> Option<T>,
+    ) -> Option<T> {
+        visit(self.local.load().get(&id)?)
+    }
+
     /// Reads the Raft state of a group with a replica on this node.
     pub(crate) fn with_group<T>(&self, id: PartitionId, visit: impl FnOnce(&Group) -> T) -> Option<T> {
         if id.is_system() {

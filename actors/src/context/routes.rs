@@ -3,9 +3,11 @@
 use crate::mailboxes::Lead;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU32, Ordering};
+use trandb_api::{Binding, KeyspaceName};
 use trandb_cluster::access::UserId;
 use trandb_cluster::health::Unfit;
-use trandb_cluster::keyspace::Usage;
+use trandb_cluster::keyspace::{Usage, is_hidden};
 use trandb_cluster::placement::CpuReport;
 use trandb_cluster::table::RoutingTable;
 use trandb_cluster::wire::PartitionLoad;
@@ -16,6 +18,8 @@ use trandb_cluster::{Epoch, KeyspaceId, NodeId, PartitionId};
 pub(crate) struct Routes {
     /// Partitions, nodes, keyspaces.
     pub table: Arc<RoutingTable>,
+    /// Tells `table` from all others in the process. See [`KeyspaceName::binding`].
+    table_serial: u32,
     /// What is known of each group's leader.
     pub leads: Arc<BTreeMap<PartitionId, Lead>>,
     /// Nodes that are handing over and should lead nothing.
@@ -54,6 +58,26 @@ pub(crate) struct Impaired {
 }
 
 impl Routes {
+    /// Replaces the routing table.
+    pub(crate) fn set_table(&mut self, table: RoutingTable) {
+        static LAST_SERIAL: AtomicU32 = AtomicU32::new(0);
+        self.table = Arc::new(table);
+        self.table_serial = LAST_SERIAL.fetch_add(1, Ordering::Relaxed).wrapping_add(1);
+    }
+
+    /// A keyspace that clients may name, and the partition that holds all of its keys, if one does.
+    #[inline]
+    pub(crate) fn route(&self, name: &KeyspaceName) -> Option<(KeyspaceId, Option<PartitionId>)> {
+        let resolve = || {
+            let keyspace = self.table.keyspace(Some(name)).ok().filter(|_| !is_hidden(name))?;
+            let only = self.table.map().only_partition_of(keyspace);
+            Some(Binding { keyspace: keyspace.0, only_partition: only.and_then(|id| id.0.try_into().ok()) })
+        };
+        let Binding { keyspace, only_partition } =
+            name.binding(self.table_serial.try_into().ok()?, resolve)?;
+        Some((KeyspaceId(keyspace), only_partition.map(|id| PartitionId(id.get()))))
+    }
+
     /// The name and the memory limit of a user.
     pub(crate) fn describe_user(&self, id: u64) -> Option<(String, Option<u64>)> {
         let (name, limits) = self.table.rules().about(UserId(id.try_into().ok()?))?;

@@ -249,7 +249,7 @@ impl Subscriptions {
         }
 
         // A slice would keep its whole message in memory.
-        let key = EncodedKey::from_parts(version.key.keyspace(), &version.key.user_key());
+        let key = EncodedKey::from_parts(version.key.keyspace(), version.key.user_bytes());
         let value = version.value.as_deref().map(Bytes::copy_from_slice);
         let version = KeyVersion { key, value, timestamp: version.timestamp, expires: version.expires };
         for prefix in prefixes {

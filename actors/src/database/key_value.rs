@@ -15,7 +15,7 @@ use trandb_cluster::ingest::SortedBatch;
 use trandb_cluster::layout::FollowerRead;
 use trandb_cluster::settings::FOLLOWER_READS;
 use trandb_cluster::txn::{TxnRequest, TxnResponse};
-use trandb_cluster::wire::{KeyOp, PackedPage, Page, ScanRequest, Versioned};
+use trandb_cluster::wire::{KeyOp, PackedEntries, Page, ScanRequest, Versioned};
 use trandb_cluster::{EncodedKey, Error, Key, KeyspaceId, Timestamp, TxnId};
 
 /// Each operation of a batch counts as a result of this size.
@@ -61,7 +61,7 @@ impl KeyValue for Database {
         Box::pin(async move { Admission::of(&kv).scan_allowed(scan, &context).await })
     }
 
-    fn scan_packed(&self, scan: &ScanRequest, context: RequestContext) -> Option<PackedPage> {
+    fn scan_packed(&self, scan: &ScanRequest, context: RequestContext) -> Option<PackedEntries> {
         Admission::of(&self.kv).scan_packed_allowed(scan, &context)
     }
 

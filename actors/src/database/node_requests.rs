@@ -89,7 +89,7 @@ impl Database {
         let user = Authorizer::of(&self.kv).user(&rules, context);
         report.hide_keys(|key| {
             Authorizer::of(&self.kv)
-                .allow_range(&rules, user, (key.keyspace(), &key.user_key()), None)
+                .allow_range(&rules, user, (key.keyspace(), key.user_bytes()), None)
                 .is_ok()
         });
         Ok(encode(&report).into())

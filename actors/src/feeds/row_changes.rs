@@ -54,7 +54,7 @@ impl ChangeFeeds<'_> {
         end: FeedPosition,
         context: &RequestContext,
     ) -> Result<(Vec<FeedChange>, FeedPosition), Error> {
-        let is_row = |version: &&KeyVersion| !version.key.user_key().starts_with(SQL_LARGE_VALUES);
+        let is_row = |version: &&KeyVersion| !version.key.user_bytes().starts_with(SQL_LARGE_VALUES);
         let versions: Vec<KeyVersion> = versions.iter().filter(is_row).cloned().collect();
         let (mut changes, mut bytes, mut lookups) = (Vec::new(), 0, 1);
         let mut previous = Vec::new().into_iter();

@@ -93,7 +93,7 @@ impl ChangeFeeds<'_> {
     ) -> Result<VersionPage<FeedPosition>, Error> {
         let dropped = dropped_among(&tables, &self.context.system());
         let is_row = |version: &KeyVersion| {
-            tables.contains(&version.key.keyspace()) && version.key.user_key()[..] < *RECORDS_END
+            tables.contains(&version.key.keyspace()) && version.key.user_bytes()[..] < *RECORDS_END
         };
         let (scans, times) = (self.table_scans(&tables, &dropped)?, (FeedPosition::after(since), upto));
         let page = self.read_window(&scans, &is_row, times, context).await?;

@@ -143,7 +143,7 @@ impl<'a> Loader<'a> {
         self.ingest(plain).await?;
 
         let mut writes = others.into_iter().filter_map(|KeyVersion { key, value, expires, .. }| {
-            let key = EncodedKey::from_parts(*self.targets.get(&key.keyspace())?, &key.user_key());
+            let key = EncodedKey::from_parts(*self.targets.get(&key.keyspace())?, key.user_bytes());
             let lifetime = value.as_ref().map(|_| expires.map_or(Lifetime::Unlimited, Lifetime::Until));
             Some(Write { lifetime, ..Write::new(key, value, Condition::Any) })
         });
@@ -162,7 +162,7 @@ impl<'a> Loader<'a> {
         let mut builder = BatchBuilder::default();
         for KeyVersion { key, value, .. } in versions {
             if let (Some(&target), Some(value)) = (self.targets.get(&key.keyspace()), value) {
-                builder.add(target, &key.into_user_key(), &value, false)?;
+                builder.add(target, key.user_bytes(), &value, false)?;
             }
         }
 

@@ -231,7 +231,7 @@ impl Source {
                 {
                     match value {
                         Some(value) => entries.insert(key.user_key(), value),
-                        None => entries.remove(&key.user_key()),
+                        None => entries.remove(key.user_bytes()),
                     };
                 }
             }

@@ -227,8 +227,8 @@ impl KvClient {
                     continue;
                 }
             };
-            let keys = versions.into_iter().map(|version| version.key.into_user_key()).collect();
-            return Ok(ChangedKeys { keys, next: next.map(EncodedKey::into_user_key) });
+            let keys = versions.into_iter().map(|version| version.key.user_key()).collect();
+            return Ok(ChangedKeys { keys, next: next.map(|key| key.user_key()) });
         }
     }
 }

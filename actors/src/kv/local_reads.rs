@@ -6,8 +6,8 @@ use super::{KvClient, restore_value};
 use crate::mailboxes::{LeaderResponse, PartitionMessage, WaitingCaller};
 use crate::partition::step;
 use std::slice::from_ref;
+use std::time::Duration;
 use trandb_backend::RequestContext;
-use trandb_cluster::compression::Compression;
 use trandb_cluster::keyspace::Placement;
 use trandb_cluster::partition::PartitionState;
 use trandb_cluster::wire::{KeyOp, KeyResult, Message, RangePage, RangeScan, TraceContext, Versioned};
@@ -22,41 +22,16 @@ impl KvClient {
         if let Some(at) = *at {
             self.check_readable(key.keyspace(), at).ok().filter(|()| self.is_known_past(at))?;
         }
-        let mut result = None;
-        self.get_all_local(from_ref(get), context.trace.as_ref(), |found| result = found)?;
-        Some(result)
-    }
-
-    /// Visits the results of gets whose timestamps are not in the future. None, perhaps after some of them, unless one replica on this node
-    /// can answer all at once.
-    pub(crate) fn get_all_local(
-        &self,
-        gets: &[KeyOp],
-        trace: Option<&TraceContext>,
-        mut visit: impl FnMut(Option<Versioned>),
-    ) -> Option<()> {
-        let partition = self.common_partition(gets.iter().map(KeyOp::key))?;
-        let (mut visited, mut bytes, mut is_usable) = (gets.iter(), 0, true);
-        let visit = |mut found: Option<Versioned>| {
-            if let (Some(KeyOp::Get { key, at }), Some(found)) = (visited.next(), &mut found) {
-                // Only the oracle knows whether the latest value has expired.
-                is_usable &=
-                    (at.is_some() || found.ends.is_none()) && restore_value(key.keyspace(), found).is_ok();
-                bytes += found.value.len();
-            }
-            visit(found);
+        let (partition, trace) = (self.partition_of(key)?, context.trace.as_ref());
+        let Some(mut found) =
+            self.at_local_replica(partition, from_ref(get), trace, |core| core.answer_get(get))?
+        else {
+            return Some(None);
         };
-        // Decompression must not delay the partition's next turn.
-        if gets.iter().all(|get| get.key().keyspace().compression() == Compression::None) {
-            self.at_local_replica(partition, gets, trace, |core| core.visit_values(gets, visit))?;
-        } else {
-            let mut stored = Vec::with_capacity(gets.len());
-            self.at_local_replica(partition, gets, trace, |core| {
-                core.visit_values(gets, |it| stored.push(it))
-            })?;
-            stored.into_iter().for_each(visit);
-        }
-        self.check_headroom(bytes).ok().filter(|()| is_usable)
+        // Only the oracle knows whether the latest value has expired.
+        let is_usable =
+            (at.is_some() || found.ends.is_none()) && restore_value(key.keyspace(), &mut found).is_ok();
+        (is_usable && self.check_headroom(found.value.len()).is_ok()).then_some(Some(found))
     }
 
     /// The partition of some keys, if they all have the same one.
@@ -104,28 +79,52 @@ impl KvClient {
     }
 
     /// Runs `read` on this node's replica, if that can serve these reads without waiting.
-    fn at_local_replica<T>(
+    pub(crate) fn at_local_replica<T>(
         &self,
         partition: PartitionId,
         ops: &[KeyOp],
         trace: Option<&TraceContext>,
         read: impl FnOnce(&Replica<WaitingCaller>) -> Option<T>,
     ) -> Option<T> {
+        self.read_replica(
+            partition,
+            ("partition read", trace),
+            (ops.len(), ops.first().map(KeyOp::key)),
+            |core, lease| {
+                let may = match lease {
+                    Some((now, lease)) => core.may_read_inline(ops, now, lease),
+                    None => core.holds_past_keys(ops),
+                };
+                may.then(|| read(core))?
+            },
+        )
+    }
+
+    /// Borrows this node's replica for `count` reads, and traces and counts them. For a leader, `read` also gets the time and the length of a lease.
+    #[inline]
+    fn read_replica<T>(
+        &self,
+        partition: PartitionId,
+        (name, trace): (&'static str, Option<&TraceContext>),
+        (count, key): (usize, Option<&EncodedKey>),
+        read: impl FnOnce(&Replica<WaitingCaller>, Option<(Duration, Duration)>) -> Option<T>,
+    ) -> Option<T> {
         let context = &self.context;
-        let replica = context.replicas.get(partition)?;
-        let leads = context.leader(partition) == Some(context.node);
-        let (now, lease) = (context.time.now(), context.granted_lease());
-        let found = replica.core_now(|core| {
-            let may = if leads { core.may_read_inline(ops, now, lease) } else { core.holds_past_keys(ops) };
-            may.then(|| read(core))?
-        })??;
-        drop(step("partition read", trace, context.node, partition));
-        if leads {
-            replica.load().read(ops.len(), ops.first().map(KeyOp::key));
-        } else {
-            metrics::counter!("trandb_follower_reads_total").increment(1);
-        }
-        Some(found)
+        context.replicas.with(partition, |replica| {
+            let (lease, mut leads) = ((context.time.now(), context.granted_lease()), false);
+            let found = replica.core_now(|core| {
+                leads = core.group().leads();
+                read(core, leads.then_some(lease))
+            })??;
+            if trace.is_some() {
+                drop(step(name, trace, context.node, partition));
+            }
+            match leads {
+                true => replica.load().read(count, key),
+                false => metrics::counter!("trandb_follower_reads_total").increment(1),
+            }
+            Some(found)
+        })
     }
 
     /// Asks a follower for a read at `at`: the nearest one if that timestamp is closed, or else this node's if `holds_past` says that its runs
@@ -162,13 +161,9 @@ impl KvClient {
         scan: &RangeScan,
         trace: Option<&TraceContext>,
     ) -> Option<(RangePage, Timestamp)> {
-        let context = &self.context;
-        let replica = context.replicas.get(partition)?;
-        let (now, lease) = (context.time.now(), context.granted_lease());
-        let found = replica.core_now(|core| core.scan_inline(scan, now, lease))??;
-        drop(step("partition scan", trace, context.node, partition));
-        replica.load().read(1, Some(&scan.start));
-        Some(found)
+        self.read_replica(partition, ("partition scan", trace), (1, Some(&scan.start)), |core, lease| {
+            lease.and_then(|(now, lease)| core.scan_inline(scan, now, lease))
+        })
     }
 
     /// A page of a range at a snapshot, if this node can read it at once.
@@ -179,20 +174,12 @@ impl KvClient {
         trace: Option<&TraceContext>,
         read: fn(&PartitionState, &RangeScan) -> Option<T>,
     ) -> Option<T> {
-        let context = &self.context;
-        let replica = context.replicas.get(partition)?;
-        let leads = context.leader(partition) == Some(context.node);
-        let (now, lease) = (context.time.now(), context.granted_lease());
-        let found = replica.core_now(|core| match leads {
-            true => core.state_for_scan(scan, now, lease).and_then(|state| read(state, scan)),
-            false => core.past_state_for_scan(scan).and_then(|state| read(state, scan)),
-        })??;
-        drop(step("partition scan", trace, context.node, partition));
-        if leads {
-            replica.load().read(1, Some(&scan.start));
-        } else {
-            metrics::counter!("trandb_follower_reads_total").increment(1);
-        }
-        Some(found)
+        self.read_replica(partition, ("partition scan", trace), (1, Some(&scan.start)), |core, lease| {
+            let state = match lease {
+                Some((now, lease)) => core.state_for_scan(scan, now, lease),
+                None => core.past_state_for_scan(scan),
+            };
+            read(state?, scan)
+        })
     }
 }

@@ -14,7 +14,9 @@ use trandb_cluster::cursor::Position;
 use trandb_cluster::limits::{SCAN_PAGE_BYTES_MAX, SCAN_PAGE_ENTRIES_DEFAULT, SCAN_PAGE_ENTRIES_MAX};
 use trandb_cluster::partition::PartitionState;
 use trandb_cluster::reshape::is_moved;
-use trandb_cluster::wire::{Entry, KeyOp, PackedPage, Page, RangePage, RangeScan, ScanRequest, TraceContext};
+use trandb_cluster::wire::{
+    Entry, KeyOp, PackedEntries, Page, RangePage, RangeScan, ScanRequest, TraceContext,
+};
 use trandb_cluster::{EncodedKey, Epoch, Error, KeyspaceId, NodeId, PartitionId, Timestamp, compression};
 use trandb_coordinator::KeyRange;
 use trandb_replica::keyspace_dropped;
@@ -56,7 +58,7 @@ impl KvClient {
     }
 
     /// A page of one partition at a given snapshot, if this node can read it at once. Otherwise [`Self::scan`] waits or reports the error.
-    pub(crate) fn scan_packed(&self, scan: &ScanRequest, context: &RequestContext) -> Option<PackedPage> {
+    pub(crate) fn scan_packed(&self, scan: &ScanRequest, context: &RequestContext) -> Option<PackedEntries> {
         let (at, keyspace) = (scan.at?, self.keyspace(scan.keyspace.as_deref()).ok()?);
         let range = KeyRange::of(scan, keyspace).ok()?;
         let [partition] = range.partitions(&self.context.routes.borrow().table)[..] else { return None };
@@ -77,12 +79,16 @@ impl KvClient {
     }
 
     /// The first page of a range, if one replica on this node has all its keys and can read it at once. Its snapshot is not in the future.
-    pub(crate) fn scan_whole_local(&self, scan: &RangeScan) -> Option<PackedPage> {
-        let partition = {
+    pub(crate) fn scan_whole_local(
+        &self,
+        only: Option<PartitionId>,
+        scan: &RangeScan,
+    ) -> Option<PackedEntries> {
+        let partition = only.or_else(|| {
             let table = &self.context.routes.borrow().table;
             let [only] = table.map().partitions_in(&scan.start, scan.end.as_ref()?)[..] else { return None };
-            (!table.is_forgotten(scan.start.keyspace())).then_some(only)?
-        };
+            (!table.is_forgotten(scan.start.keyspace())).then_some(only)
+        })?;
         self.scan_packed_at(partition, scan, None)
             .filter(|page| self.check_headroom(page.bytes.len()).is_ok())
     }
@@ -92,7 +98,7 @@ impl KvClient {
         partition: PartitionId,
         scan: &RangeScan,
         trace: Option<&TraceContext>,
-    ) -> Option<PackedPage> {
+    ) -> Option<PackedEntries> {
         if scan.start.keyspace().compression() != Compression::None {
             return None;
         }
@@ -301,7 +307,7 @@ fn merge(pages: Vec<RangePage>, limit: usize, at: Timestamp, is_reverse: bool) -
             Compression::None => versioned.value,
             _ => compression::restored(key.keyspace(), &versioned.value)?,
         };
-        let key = key.into_user_key();
+        let key = key.user_key();
         let weight = key.len() + value.len() + 32;
         if page.entries.len() == limit || (!page.entries.is_empty() && bytes + weight > SCAN_PAGE_BYTES_MAX) {
             more = true;

@@ -10,10 +10,10 @@ use super::trace::phase;
 use crate::context::{CoordinatorRef, Handle, Idle, NodeContext, OpenSnapshot};
 use crate::kv::KvClient;
 use crate::mailboxes::{TxnAction, TxnMessage};
+use futures_util::lock::Mutex;
 use ractor::{Actor, ActorProcessingErr, ActorRef};
 use std::sync::Arc;
 use std::time::Duration;
-use tokio::sync::Mutex;
 use trandb_api::boxed;
 use trandb_api::txn::BeginOptions;
 use trandb_backend::RequestContext;
@@ -81,7 +81,7 @@ impl Actor for CoordinatorActor {
         slot: &mut Self::State,
     ) -> Result<(), ActorProcessingErr> {
         // Stopped from outside, with the node: nothing was committed. If an operation is running, the supervisor's next tick ends it.
-        if let Ok(mut slot) = slot.try_lock() {
+        if let Some(mut slot) = slot.try_lock() {
             OpenTransaction::end(&mut slot, None).await;
         }
         Ok(())

@@ -149,7 +149,7 @@ impl OpenTransaction {
     pub(super) fn begin_statement(&mut self) {
         if self.core.wants_statement_snapshots() {
             self.core.defer_snapshot();
-            self.keyspaces = SnapshotKeyspaces::new(&self.kv, &self.core);
+            self.keyspaces.renew(&self.kv, &self.core);
         }
     }
 

@@ -10,18 +10,19 @@ use crate::context::{Handle, TxnStatus};
 use crate::kv::KvClient;
 use crate::mailboxes::{TxnAction, TxnMessage};
 use bytes::Bytes;
+use futures_util::lock::MutexGuard;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
-use tokio::sync::MutexGuard;
 use tokio::task::coop::poll_proceed;
 use tokio::time::{Instant, sleep};
 use trandb_api::txn::{
-    BeginOptions, CommitCondition, CommitOptions, Control, LockMode, LockRequest, LockResult, Mutation, Page,
-    Pending, Range, ReadMode, ScanKind, Transaction, Values,
+    BeginOptions, CommitCondition, CommitOptions, Control, LocalKeys, Lock, LockMode, LockRequest,
+    LockResult, Mutation, PackedEntries, Page, Pending, Range, ReadMode, ScanKind, Transaction, Values,
+    VisitValue,
 };
-use trandb_api::{Immediate, boxed};
+use trandb_api::{KeyspaceName, boxed};
 use trandb_backend::{REQUEST_MAX, RETRY_PAUSE, RequestContext};
 use trandb_cluster::txn::{Coordinator, TxnOutcome, TxnRequest};
 use trandb_cluster::{Error, ErrorCode, Timestamp, TxnId};
@@ -220,7 +221,7 @@ impl SqlHandle {
             return None;
         }
         let Poll::Ready(budget) = poll_proceed(&mut Context::from_waker(Waker::noop())) else { return None };
-        let mut slot = self.slot.try_lock().ok()?;
+        let mut slot = self.slot.try_lock()?;
         let open = self.enter(&mut slot)?;
         let result = open.run_local(&self.first_request, operation);
         self.leave(open);
@@ -295,50 +296,51 @@ impl Transaction for SqlHandle {
         run!(self, SqlAccess::Nothing, may_spill: true, |storage, core| sql::snapshot(storage, core))
     }
 
+    fn read_local(
+        &mut self,
+        keyspace: &KeyspaceName,
+        keys: LocalKeys<'_, '_>,
+        mode: ReadMode,
+        visit: VisitValue<'_>,
+    ) -> Option<()> {
+        self.run_local(|storage, core| local::read(storage, core, (keyspace, keys), mode, visit))
+    }
+
+    fn scan_local(&mut self, range: &Range, is_reverse: bool) -> Option<(PackedEntries, Timestamp)> {
+        self.run_local(|storage, core| local::scan(storage, core, range, is_reverse))
+    }
+
+    fn lock_local(&mut self, keyspace: &KeyspaceName, key: &[u8], lock: Lock) -> Option<Option<Bytes>> {
+        self.run_local(|storage, core| {
+            core.is_pipelined = self.is_pipelined;
+            local::lock(storage, core, (keyspace, key), lock)
+        })
+    }
+
     fn read<'a>(
         &'a mut self,
-        keyspace: &'a str,
+        keyspace: &'a KeyspaceName,
         keys: &'a [Bytes],
         mode: ReadMode,
-    ) -> Immediate<'a, Result<Values, Error>> {
-        if let Some(values) =
-            self.run_local(|storage, core| local::read(storage, core, (keyspace, keys), mode))
-        {
-            return Immediate::Ready(Some(Ok(values)));
-        }
+    ) -> Pending<'a, Result<Values, Error>> {
         let (access, keys) = (SqlAccess::Read(keyspace, keys), (keyspace, keys));
-        Immediate::Waiting(
-            run!(self, access, may_spill: true, |storage, core| sql::read(storage, core, keys, mode)),
-        )
+        run!(self, access, may_spill: true, |storage, core| sql::read(storage, core, keys, mode))
     }
 
     fn scan<'a>(
         &'a mut self,
         range: &'a Range,
         kind: ScanKind,
-    ) -> Immediate<'a, Result<(Page, Timestamp), Error>> {
-        if let Some(page) = self.run_local(|storage, core| local::scan(storage, core, range, kind)) {
-            return Immediate::Ready(Some(Ok(page)));
-        }
-        let access = SqlAccess::Scan(range);
-        Immediate::Waiting(
-            run!(self, access, may_spill: true, |storage, core| sql::scan(storage, core, range, kind)),
-        )
+    ) -> Pending<'a, Result<(Page, Timestamp), Error>> {
+        run!(self, SqlAccess::Scan(range), may_spill: true, |storage, core| sql::scan(storage, core, range, kind))
     }
 
     fn lock<'a>(
         &'a mut self,
         request: LockRequest<'a>,
         siblings: &'a [TxnId],
-    ) -> Immediate<'a, Result<LockResult, Error>> {
-        let locked = self.run_local(|storage, core| {
-            core.is_pipelined = self.is_pipelined;
-            local::lock(storage, core, request)
-        });
-        if let Some(result) = locked {
-            return Immediate::Ready(Some(Ok(result)));
-        }
-        Immediate::Waiting(run!(self, SqlAccess::Lock(request), may_spill: true, |storage, core| async {
+    ) -> Pending<'a, Result<LockResult, Error>> {
+        run!(self, SqlAccess::Lock(request), may_spill: true, |storage, core| async {
             core.is_pipelined = self.is_pipelined;
             let _siblings = Siblings::of(&self.kv.context, self.txn, siblings);
             tokio::select! {
@@ -346,7 +348,7 @@ impl Transaction for SqlHandle {
                 result = sql::lock(storage, core, request) => result,
                 never = self.interrupt(request.wait()) => match never {},
             }
-        }))
+        })
     }
 
     fn set_pipelined(&mut self, is_pipelined: bool) {

@@ -7,17 +7,20 @@ use crate::access::Admission;
 use crate::kv::KvClient;
 use bytes::Bytes;
 use std::collections::BTreeMap;
-use std::slice::from_ref;
 use std::sync::Arc;
+use trandb_api::KeyspaceName;
+use trandb_api::txn::VisitValue;
 use trandb_backend::RequestContext;
+use trandb_cluster::compression::Compression;
+use trandb_cluster::system::DEFAULT_KEYSPACE;
 use trandb_cluster::table::RoutingTable;
 use trandb_cluster::times::Lifetime;
 use trandb_cluster::txn::{
     Coordinator, KeyLock, KeyLockRequest, LockMode, LockReply, LockedValue, SpillPage, SpillRead,
 };
-use trandb_cluster::wire::{KeyOp, PackedPage, Page, RangeScan, Versioned};
-use trandb_cluster::{EncodedKey, Error, ErrorCode, KeyspaceId, Timestamp, TxnId};
-use trandb_coordinator::local::LocalStorage;
+use trandb_cluster::wire::{KeyOp, PackedEntries, Page, RangeScan, Versioned};
+use trandb_cluster::{EncodedKey, Error, ErrorCode, KeyspaceId, PartitionId, Timestamp, TxnId};
+use trandb_coordinator::local::{LocalStorage, Route};
 use trandb_coordinator::{KeyRange, Storage};
 
 /// The keyspaces of a transaction's snapshot. A keyspace that was dropped and created again has the same name but other contents, so
@@ -35,6 +38,29 @@ impl SnapshotKeyspaces {
     pub(super) fn new(kv: &KvClient, core: &Coordinator) -> Self {
         let at_begin = (!core.wants_own_snapshots()).then(|| kv.context.routing_table());
         Self { at_begin, later: BTreeMap::new(), past: core.reads_chosen_past().then(|| core.read_at()) }
+    }
+
+    /// Checks that the transaction may use the keyspace that a routing table has for a name.
+    #[inline]
+    fn check_use(
+        &mut self,
+        name: &str,
+        current: KeyspaceId,
+        table: &Arc<RoutingTable>,
+        on_dropped: fn(&Error),
+    ) -> Result<(), Error> {
+        if self.at_begin.as_ref().is_some_and(|at_begin| !Arc::ptr_eq(at_begin, table)) {
+            self.check(name, current).inspect_err(on_dropped)?;
+        }
+        self.past.map_or(Ok(()), |at| table.check_readable(current, at))
+    }
+
+    /// Begins a new snapshot of a transaction that has one for each statement.
+    pub(super) fn renew(&mut self, kv: &KvClient, core: &Coordinator) {
+        let is_current = |at_begin| Arc::ptr_eq(at_begin, &kv.context.routes.borrow().table);
+        if self.past.is_some() || !self.at_begin.as_ref().is_some_and(is_current) {
+            *self = Self::new(kv, core);
+        }
     }
 
     fn check(&mut self, name: &str, current: KeyspaceId) -> Result<(), Error> {
@@ -65,15 +91,11 @@ pub(super) struct ClusterStorage<'a> {
 impl ClusterStorage<'_> {
     /// Resolves a keyspace's name. `on_dropped` gets the error if that is no longer the keyspace of the snapshot.
     fn resolve(&mut self, name: Option<&str>, on_dropped: fn(&Error)) -> Result<KeyspaceId, Error> {
-        let is_unchanged = |at_begin| Arc::ptr_eq(at_begin, &self.kv.context.routes.borrow().table);
         let current = self.kv.keyspace(name)?;
-        if let Some(name) = name.filter(|_| !self.keyspaces.at_begin.as_ref().is_some_and(is_unchanged)) {
-            self.keyspaces.check(name, current).inspect_err(on_dropped)?;
-        }
-        if let Some(at) = self.keyspaces.past {
-            self.kv.check_readable(current, at)?;
-        }
-        Ok(current)
+        let table = &self.kv.context.routes.borrow().table;
+        self.keyspaces
+            .check_use(name.unwrap_or(DEFAULT_KEYSPACE), current, table, on_dropped)
+            .map(|()| current)
     }
 
     /// Raises the floor of a lock request. In an idle partition, a long transaction would otherwise be validated from its start.
@@ -106,6 +128,14 @@ fn count_conflict(cause: &'static str, error: &Error) {
 impl Storage for ClusterStorage<'_> {
     fn keyspace(&mut self, name: Option<&str>) -> Result<KeyspaceId, Error> {
         self.resolve(name, |error| count_conflict("dropped", error))
+    }
+
+    fn bound_keyspace(&mut self, name: &KeyspaceName) -> Result<KeyspaceId, Error> {
+        let routes = self.kv.context.routes.borrow();
+        let Some((keyspace, _)) = routes.route(name) else { return self.keyspace(Some(name)) };
+        self.keyspaces
+            .check_use(name, keyspace, &routes.table, |error| count_conflict("dropped", error))
+            .map(|()| keyspace)
     }
 
     async fn admit(&mut self, key: &EncodedKey, value: &Bytes, is_spilled: bool) -> Result<(), Error> {
@@ -175,24 +205,36 @@ impl Storage for ClusterStorage<'_> {
 }
 
 impl LocalStorage for ClusterStorage<'_> {
-    fn admitted_keyspace(&mut self, name: &str, locks: bool) -> Option<KeyspaceId> {
-        let keyspace = self.resolve(Some(name), |_| {}).ok()?;
-        Admission::of(self.kv).admits_unmetered(keyspace, locks, self.request).then_some(keyspace)
+    fn admitted_route(&mut self, name: &KeyspaceName, locks: bool) -> Option<Route> {
+        let routes = self.kv.context.routes.borrow();
+        let route @ (keyspace, _) = routes.route(name)?;
+        let is_admitted = keyspace.compression() == Compression::None
+            && self.keyspaces.check_use(name, keyspace, &routes.table, |_| {}).is_ok()
+            && Admission::of(self.kv).admits_unmetered(routes.table.rules(), keyspace, locks, self.request);
+        is_admitted.then_some(route)
     }
 
     fn local_timestamp(&mut self) -> Option<Timestamp> {
         self.kv.timestamp_now()
     }
 
-    fn read_local(&mut self, gets: &[KeyOp], visit: impl FnMut(Option<Versioned>)) -> Option<()> {
-        self.kv.get_all_local(gets, None, visit)
+    fn read_local(&mut self, only: Option<PartitionId>, gets: &[KeyOp], visit: VisitValue<'_>) -> Option<()> {
+        let partition = only.or_else(|| self.kv.common_partition(gets.iter().map(KeyOp::key)))?;
+        self.kv.at_local_replica(partition, gets, None, |core| core.visit_values(gets, visit))
     }
 
-    fn scan_local(&mut self, scan: &RangeScan) -> Option<PackedPage> {
-        self.kv.scan_whole_local(scan)
+    fn scan_local(&mut self, only: Option<PartitionId>, scan: &RangeScan) -> Option<PackedEntries> {
+        self.kv.scan_whole_local(only, scan)
     }
 
-    fn lock_local(&mut self, txn: TxnId, floor: Timestamp, lock: &KeyLock) -> Option<LockedValue> {
-        Locks::of(self.kv).lock_local(txn, self.recent_floor(floor), from_ref(lock))?.keys.pop()?.found
+    fn lock_local(
+        &mut self,
+        only: Option<PartitionId>,
+        txn: TxnId,
+        floor: Timestamp,
+        lock: &KeyLock,
+    ) -> Option<LockedValue> {
+        let partition = only.or_else(|| self.kv.partition_of(&lock.key))?;
+        Locks::of(self.kv).lock_free_key(txn, partition, floor, lock)
     }
 }

@@ -17,6 +17,20 @@ pub enum Immediate<'a, T> {
     Waiting(Pin<Box<dyn Future<Output = T> + Send + 'a>>),
 }
 
+impl<'a, T> Immediate<'a, T> {
+    /// An operation that has ended.
+    #[inline]
+    pub fn ready(result: T) -> Self {
+        Self::Ready(Some(result))
+    }
+
+    /// An operation that goes on in the future that `create` makes.
+    #[inline]
+    pub fn waiting<F: Future<Output = T> + Send + 'a>(create: impl FnOnce() -> F) -> Self {
+        Self::Waiting(boxed(create))
+    }
+}
+
 impl<T: Unpin> Future for Immediate<'_, T> {
     type Output = T;
 

@@ -4,37 +4,47 @@
 //! error. An attempt leaves nothing behind that the general form would not.
 
 use crate::keys::{self, ReadTime, encode_in};
-use crate::locks::{key_lock, record};
 use crate::scan::{page_limit, read_time, record_page};
 use bytes::Bytes;
-use trandb_api::txn::{Lock, LockRequest, LockResult, Page, Range, ReadMode, ScanKind, Values};
+use trandb_api::KeyspaceName;
+use trandb_api::txn::{LocalKeys, Lock, PackedEntries, Range, ReadMode, VisitValue};
 use trandb_cluster::limits::SCAN_PAGE_BYTES_MAX;
 use trandb_cluster::txn::{Coordinator, KeyLock, LockedValue};
-use trandb_cluster::wire::{KeyOp, PackedPage, RangeScan, Versioned};
-use trandb_cluster::{EncodedKey, KeyspaceId, Timestamp, TxnId};
+use trandb_cluster::wire::{KeyOp, RangeScan};
+use trandb_cluster::{EncodedKey, KeyspaceId, PartitionId, Timestamp, TxnId};
 
 /// The most keys of a read. The partition's next turn waits for it.
 const KEYS_MAX: usize = 256;
 
+/// A keyspace, and the partition that holds all of its keys, if one does.
+pub type Route = (KeyspaceId, Option<PartitionId>);
+
 /// The replicas on this node. Each method returns none if it would have to wait, or would fail.
 pub trait LocalStorage {
     /// Resolves a keyspace's name, and admits an operation on it.
-    fn admitted_keyspace(&mut self, name: &str, locks: bool) -> Option<KeyspaceId>;
+    fn admitted_route(&mut self, name: &KeyspaceName, locks: bool) -> Option<Route>;
 
     /// See [`Storage::timestamp`](crate::Storage::timestamp).
     fn local_timestamp(&mut self) -> Option<Timestamp>;
 
     /// Visits the result of each get, in order.
-    fn read_local(&mut self, gets: &[KeyOp], visit: impl FnMut(Option<Versioned>)) -> Option<()>;
+    fn read_local(&mut self, only: Option<PartitionId>, gets: &[KeyOp], visit: VisitValue<'_>) -> Option<()>;
 
     /// Reads the first page of a range.
-    fn scan_local(&mut self, scan: &RangeScan) -> Option<PackedPage>;
+    fn scan_local(&mut self, only: Option<PartitionId>, scan: &RangeScan) -> Option<PackedEntries>;
 
     /// Locks a key that is free, and reads it.
-    fn lock_local(&mut self, txn: TxnId, floor: Timestamp, lock: &KeyLock) -> Option<LockedValue>;
+    fn lock_local(
+        &mut self,
+        only: Option<PartitionId>,
+        txn: TxnId,
+        floor: Timestamp,
+        lock: &KeyLock,
+    ) -> Option<LockedValue>;
 }
 
 /// Runs an attempt, and counts its operations only if it succeeds.
+#[inline]
 fn counted<T>(
     core: &mut Coordinator,
     ops: usize,
@@ -55,54 +65,53 @@ fn counted<T>(
 pub fn read(
     storage: &mut impl LocalStorage,
     core: &mut Coordinator,
-    (keyspace, keys): (&str, &[Bytes]),
+    (keyspace, keys): (&KeyspaceName, LocalKeys<'_, '_>),
     mode: ReadMode,
-) -> Option<Values> {
-    if !(1..=KEYS_MAX).contains(&keys.len()) || mode == ReadMode::Checked {
+    visit: VisitValue<'_>,
+) -> Option<()> {
+    let count = keys.len();
+    if !(1..=KEYS_MAX).contains(&count) || mode == ReadMode::Checked {
         return None;
     }
-    counted(core, keys.len(), |core| {
-        let keyspace = storage.admitted_keyspace(keyspace, false)?;
-        let get = |key: &Bytes| Some(KeyOp::Get { key: encode_in(keyspace, key).ok()?, at: None });
-        if let [key] = keys {
-            return get_all(storage, core, &mut [get(key)?], mode);
+    counted(core, count, |core| {
+        let (keyspace, only) = storage.admitted_route(keyspace, false)?;
+        let get = |key: &[u8]| Some(KeyOp::Get { key: encode_in(keyspace, key).ok()?, at: None });
+        if count == 1 {
+            return get_all(storage, core, (only, &mut [get(keys.next()?)?]), mode, visit);
         }
-        let mut gets = Vec::with_capacity(keys.len());
+        let mut gets = Vec::with_capacity(count);
         for key in keys {
             gets.push(get(key)?);
         }
-        get_all(storage, core, &mut gets, mode)
+        get_all(storage, core, (only, &mut gets), mode, visit)
     })
 }
 
 fn get_all(
     storage: &mut impl LocalStorage,
     core: &mut Coordinator,
-    gets: &mut [KeyOp],
+    (only, gets): (Option<PartitionId>, &mut [KeyOp]),
     mode: ReadMode,
-) -> Option<Values> {
+    visit: VisitValue<'_>,
+) -> Option<()> {
     if let Some(own) = gets.iter().find_map(|get| core.own(get.key())) {
-        return (gets.len() == 1).then(|| vec![own.clone()]);
+        return (gets.len() == 1).then(|| visit(own.as_deref()));
     }
     let time = ReadTime::of(core, gets.iter().map(KeyOp::key), mode);
     if time == ReadTime::New {
         core.set_check_time(storage.local_timestamp()?);
     }
-    let (statement_at, mut values) = (keys::time_of(core, mode), Values::with_capacity(gets.len()));
+    let (statement_at, mut known) = (keys::time_of(core, mode), Vec::new());
     for get in gets.iter_mut().filter(|_| time != ReadTime::Latest) {
         if let KeyOp::Get { key, at } = get {
-            let at = *at.insert(core.get_at(key, statement_at));
-            values.extend(core.known_at(key, at).map(|known| known.map(|found| found.value)));
+            known.extend(core.known_at(key, *at.insert(core.get_at(key, statement_at))));
         }
     }
-    if values.len() < gets.len() {
-        values.clear();
-        storage.read_local(gets, |found| values.push(found.map(|found| found.value)))?;
+    match known.len() == gets.len() {
+        true => known.iter().for_each(|found| visit(found.as_ref().map(|found| &found.value[..]))),
+        false => storage.read_local(only, gets, visit)?,
     }
-    for key in gets.iter().map(KeyOp::key) {
-        core.record_read(key, core.get_at(key, statement_at)).ok()?;
-    }
-    Some(values)
+    gets.iter().map(KeyOp::key).try_for_each(|key| core.record_read(key, core.get_at(key, statement_at)).ok())
 }
 
 /// See [`sql::scan`](crate::sql::scan).
@@ -110,21 +119,17 @@ pub fn scan(
     storage: &mut impl LocalStorage,
     core: &mut Coordinator,
     range: &Range,
-    kind: ScanKind,
-) -> Option<(Page, Timestamp)> {
-    let (is_reverse, mode) = match kind {
-        ScanKind::Forward => (false, range.read_mode),
-        ScanKind::Reverse => (true, ReadMode::Snapshot),
-        ScanKind::Keys | ScanKind::Written => return None,
-    };
+    is_reverse: bool,
+) -> Option<(PackedEntries, Timestamp)> {
+    let mode = if is_reverse { ReadMode::Snapshot } else { range.read_mode };
     counted(core, 1, |core| {
-        let keyspace = storage.admitted_keyspace(&range.keyspace, false)?;
+        let (keyspace, only) = storage.admitted_route(&range.keyspace, false)?;
         let first_of = |keyspace| Some(EncodedKey::from_parts(keyspace, b""));
         let bound =
             |key: &[u8]| if key.is_empty() { first_of(keyspace) } else { encode_in(keyspace, key).ok() };
         let start = bound(&range.start)?;
         let end = range.end.as_deref().map_or_else(|| first_of(KeyspaceId(keyspace.0 + 1)), bound)?;
-        if end <= start || core.own_in(&start, &end).next().is_some() {
+        if end <= start || core.has_written() && core.own_in(&start, &end).next().is_some() {
             return None;
         }
         if read_time(core, None, mode).ok()?.is_none() {
@@ -134,72 +139,56 @@ pub fn scan(
         let (at, limit) = (keys::time_of(core, mode), page_limit(range.limit) as u32);
         let bytes_max = SCAN_PAGE_BYTES_MAX as u32;
         let scan = RangeScan { start, end: Some(end), at, limit, bytes_max, keys_only: false, is_reverse };
-        let page = unpacked(storage.scan_local(&scan)?, is_reverse);
+        let page = storage.scan_local(only, &scan)?;
         let (mut start, mut end) = (scan.start, scan.end?);
-        if let Some(next) = &page.next {
-            *(if is_reverse { &mut start } else { &mut end }) = EncodedKey::from_parts(keyspace, next);
+        match page.iter().next_back().filter(|_| page.more) {
+            Some((last, _)) if is_reverse => start = EncodedKey::from_parts(keyspace, last),
+            Some((last, _)) => end = EncodedKey::after(keyspace, last),
+            None => {}
         }
         record_page(core, (start, end), at, mode).ok()?;
         Some((page, at))
     })
 }
 
-fn unpacked(PackedPage { bytes, ends, more }: PackedPage, is_reverse: bool) -> Page {
-    let (mut rest, mut start) = (Bytes::from(bytes), 0);
-    let entry = |&[key_end, end]: &[usize; 2]| {
-        (rest.split_to(key_end - std::mem::replace(&mut start, end)), rest.split_to(end - key_end))
-    };
-    crate::range::page_with(ends.iter().map(entry).collect(), more, is_reverse)
-}
-
-/// See [`sql::lock`](crate::sql::lock). It takes only requests for one key.
+/// See [`sql::lock`](crate::sql::lock).
 pub fn lock(
     storage: &mut impl LocalStorage,
     core: &mut Coordinator,
-    request: LockRequest<'_>,
-) -> Option<LockResult> {
-    match request {
-        LockRequest::Keys { keyspace, keys: [key], lock, .. } => {
-            Some(LockResult::Values(vec![lock_key(storage, core, (keyspace, key), lock)?]))
-        }
-        LockRequest::Rows { keyspace, keys: [key], mode, filter: None, tries_latest: true, .. }
-            if !core.has_one_snapshot() =>
-        {
-            let value = lock_key(storage, core, (keyspace, key), Lock::Present(mode))?;
-            Some(LockResult::Latest { value, is_locked: true })
-        }
-        _ => None,
-    }
-}
-
-fn lock_key(
-    storage: &mut impl LocalStorage,
-    core: &mut Coordinator,
-    (keyspace, key): (&str, &Bytes),
+    (keyspace, key): (&KeyspaceName, &[u8]),
     lock: Lock,
 ) -> Option<Option<Bytes>> {
     if core.is_read_only() || core.has_one_snapshot() && core.needs_snapshot() {
         return None;
     }
     counted(core, 1, |core| {
-        let (mode, keep) = lock.parts();
-        let wanted @ (key, ..) =
-            &(encode_in(storage.admitted_keyspace(keyspace, true)?, key).ok()?, mode, keep);
-        if let Some(found) = core.known_lock(key, mode) {
-            return Some(record(core, wanted, &found).ok()?.0.map(|found| found.value));
+        let (keyspace, only) = storage.admitted_route(keyspace, true)?;
+        let (key, wanted @ (mode, _)) = (encode_in(keyspace, key).ok()?, lock.parts());
+        let lock = core.request_lock(key, wanted, core.pending_capacity() > 0).ok()?;
+        if lock.held >= Some(mode)
+            && let Some(found) = core.known_lock(&lock.key, mode)
+        {
+            return Some(
+                crate::locks::record(core, &(lock.key, mode, wanted.1), &found)
+                    .ok()?
+                    .0
+                    .map(|found| found.value),
+            );
         }
         // Its own write may make the lock unwanted, and giving a lock back takes a turn.
-        if core.own(key).is_some() {
+        if core.own(&lock.key).is_some() {
             return None;
         }
-        let lock = key_lock(core, wanted, core.pending_capacity() > 0).ok()?;
-        let found = storage.lock_local(core.txn(), core.checks_at(), &lock)?;
+        let found = storage.lock_local(only, core.txn(), core.checks_at(), &lock)?;
         core.is_waiting = false;
         core.statement_locked();
-        let (value, is_kept) = record(core, wanted, &found).ok()?;
-        if is_kept {
-            core.remember_locked(key, &found, false);
+        core.record_pending(&lock.key, &found).ok()?;
+        let version = found.value.as_ref().map(|found| found.version);
+        match core.keep_lock(&lock.key, wanted, version, found.since).ok()? && found.checksum.is_some() {
+            // Another request for a pending value would wait for its commit.
+            true => core.remember_locked(&lock.key, &found, false),
+            false => core.forget_locked_value(&lock.key),
         }
-        Some(value.map(|found| found.value))
+        Some(found.value.map(|found| found.value))
     })
 }

@@ -6,8 +6,8 @@ use bytes::Bytes;
 use std::time::Duration;
 use trandb_api::txn::{LockResult, Values};
 use trandb_cluster::txn::{
-    Coordinator, KNOWN_VALUES_MAX, Keep, KeyLock, KeyLockRequest, KeyOutcome, LockMode, LockReply,
-    LockedValue, OWN_VERSION, RowCondition, SeenRows, WhenBusy,
+    Coordinator, KNOWN_VALUES_MAX, Keep, KeyLockRequest, KeyOutcome, LockMode, LockReply, LockedValue,
+    OWN_VERSION, RowCondition, SeenRows, WhenBusy,
 };
 use trandb_cluster::wire::Versioned;
 use trandb_cluster::{EncodedKey, Error};
@@ -23,19 +23,6 @@ pub(super) fn waiting(core: &Coordinator, limit: Duration) -> WhenBusy {
     }
 }
 
-/// Records that a lock is about to be requested, and returns what its leader needs to know.
-pub(super) fn key_lock(
-    core: &mut Coordinator,
-    (key, mode, keep): &Wanted,
-    may_be_early: bool,
-) -> Result<KeyLock, Error> {
-    core.record_lock_request(key)?;
-    // The leader does not know the transaction's writes.
-    let keep = if core.own(key).is_some() { Keep::All } else { *keep };
-    let accepts_pending = may_be_early && core.accepts_pending(key, *mode, keep);
-    Ok(KeyLock { keep, accepts_pending, ..KeyLock::new(key.clone(), *mode, core.lock_of(key)) })
-}
-
 async fn request(
     storage: &mut impl Storage,
     core: &mut Coordinator,
@@ -49,8 +36,8 @@ async fn request(
     let mut may_be_early = wanted.len() <= core.pending_capacity();
     loop {
         let mut keys = Vec::with_capacity(wanted.len());
-        for wanted in wanted {
-            keys.push(key_lock(core, wanted, may_be_early)?);
+        for (key, mode, keep) in wanted {
+            keys.push(core.request_lock(key.clone(), (*mode, *keep), may_be_early)?);
         }
         let (txn, floor, condition) = (core.txn(), core.checks_at(), condition.clone());
         let reply = storage.lock(KeyLockRequest { txn, floor, keys, when_busy, condition }).await?;

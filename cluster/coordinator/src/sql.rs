@@ -6,7 +6,7 @@ use crate::keys::{self, encode_in, take_due_check_time, take_due_snapshot};
 use crate::locks::{self, Wanted, values_of, waiting};
 use crate::{KeyRange, Storage, page_of, predecessors, scan as scans, scan_request};
 use bytes::Bytes;
-use std::sync::Arc;
+use trandb_api::KeyspaceName;
 use trandb_api::txn::{
     CommitCondition, Control, Lock, LockMode, LockRequest, LockResult, Mutation, Page, Range, ReadMode,
     ScanKind, Values,
@@ -15,7 +15,7 @@ use trandb_cluster::change_records::record_key;
 use trandb_cluster::command::Condition;
 use trandb_cluster::txn::Coordinator;
 use trandb_cluster::wire::ScanRequest;
-use trandb_cluster::{Error, KeyspaceId, Timestamp};
+use trandb_cluster::{Error, Timestamp};
 
 pub use predecessors::await_predecessors;
 
@@ -34,11 +34,11 @@ pub async fn snapshot(storage: &mut impl Storage, core: &mut Coordinator) -> Res
 pub async fn read(
     storage: &mut impl Storage,
     core: &mut Coordinator,
-    (keyspace, keys): (&str, &[Bytes]),
+    (keyspace, keys): (&KeyspaceName, &[Bytes]),
     mode: ReadMode,
 ) -> Result<Values, Error> {
     core.check_limits(keys.len().max(1), 0, 0)?;
-    let keyspace = storage.keyspace(Some(keyspace))?;
+    let keyspace = storage.bound_keyspace(keyspace)?;
     let keys: Vec<_> = keys.iter().map(|key| encode_in(keyspace, key)).collect::<Result<_, _>>()?;
     keys::get_all(storage, core, &keys, mode).await.map(values_of)
 }
@@ -137,10 +137,10 @@ pub async fn write(
     mutations: &[Mutation],
 ) -> Result<usize, Error> {
     take_single_snapshot(storage, core).await?;
-    let (mut encoded, mut keyspaces) = (Vec::with_capacity(mutations.len()), KeyspaceCache::default());
+    let mut encoded = Vec::with_capacity(mutations.len());
     for Mutation { keyspace, key, value, is_new, lifetime, record } in mutations {
         let keyspace = record.as_ref().map_or(keyspace, |record| &record.keyspace);
-        let mut key = encode_in(keyspaces.resolve(storage, keyspace)?, key)?;
+        let mut key = encode_in(storage.bound_keyspace(keyspace)?, key)?;
         if let Some(record) = record {
             let home = key;
             key = record_key(core.txn(), record.number, &home);
@@ -200,29 +200,13 @@ pub async fn control(
     keys::control(storage, core, control).await
 }
 
-/// The keyspaces that one operation has resolved last. Its keys alternate between those of a table and its indexes.
-#[derive(Default)]
-struct KeyspaceCache<'a>([Option<(&'a str, KeyspaceId)>; 4]);
-
-impl<'a> KeyspaceCache<'a> {
-    fn resolve(&mut self, storage: &mut impl Storage, name: &'a str) -> Result<KeyspaceId, Error> {
-        if let Some(&(_, keyspace)) = self.0.iter().flatten().find(|(known, _)| *known == name) {
-            return Ok(keyspace);
-        }
-        let keyspace = storage.keyspace(Some(name))?;
-        self.0.rotate_right(1);
-        self.0[0] = Some((name, keyspace));
-        Ok(keyspace)
-    }
-}
-
 fn encode_locks_in(
     storage: &mut impl Storage,
-    keyspace: &str,
+    keyspace: &KeyspaceName,
     keys: &[Bytes],
     lock: Lock,
 ) -> Result<Vec<Wanted>, Error> {
-    let (keyspace, (mode, keep)) = (storage.keyspace(Some(keyspace))?, lock.parts());
+    let (keyspace, (mode, keep)) = (storage.bound_keyspace(keyspace)?, lock.parts());
     let mut wanted = Vec::with_capacity(keys.len());
     for key in keys {
         wanted.push((encode_in(keyspace, key)?, mode, keep));
@@ -230,11 +214,14 @@ fn encode_locks_in(
     Ok(wanted)
 }
 
-fn encode_locks(storage: &mut impl Storage, keys: &[(Arc<str>, Bytes, Lock)]) -> Result<Vec<Wanted>, Error> {
-    let (mut wanted, mut keyspaces) = (Vec::with_capacity(keys.len()), KeyspaceCache::default());
+fn encode_locks(
+    storage: &mut impl Storage,
+    keys: &[(KeyspaceName, Bytes, Lock)],
+) -> Result<Vec<Wanted>, Error> {
+    let mut wanted = Vec::with_capacity(keys.len());
     for (keyspace, key, lock) in keys {
         let (mode, keep) = lock.parts();
-        wanted.push((encode_in(keyspaces.resolve(storage, keyspace)?, key)?, mode, keep));
+        wanted.push((encode_in(storage.bound_keyspace(keyspace)?, key)?, mode, keep));
     }
     Ok(wanted)
 }

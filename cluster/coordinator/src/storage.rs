@@ -2,6 +2,7 @@
 
 use crate::KeyRange;
 use bytes::Bytes;
+use trandb_api::KeyspaceName;
 use trandb_cluster::times::Lifetime;
 use trandb_cluster::txn::{KeyLockRequest, LockMode, LockReply, SpillPage, SpillRead};
 use trandb_cluster::wire::{Page, Versioned};
@@ -12,6 +13,11 @@ use trandb_cluster::{EncodedKey, Error, KeyspaceId, Timestamp, TxnId};
 pub trait Storage {
     /// Resolves a keyspace's name. None is `default`.
     fn keyspace(&mut self, name: Option<&str>) -> Result<KeyspaceId, Error>;
+
+    /// The same for a name that may know its result.
+    fn bound_keyspace(&mut self, name: &KeyspaceName) -> Result<KeyspaceId, Error> {
+        self.keyspace(Some(name))
+    }
 
     /// Checks that memory and the keyspace's limits allow a put. A spilled transaction takes no further memory before its commit.
     async fn admit(&mut self, key: &EncodedKey, value: &Bytes, is_spilled: bool) -> Result<(), Error>;

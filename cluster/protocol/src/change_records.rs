@@ -25,7 +25,7 @@ pub const RECORDS: Range<[u8; EncodedKey::KEYSPACE_BYTES]> =
 
 /// The key of a transaction's record, in the partition of `home`.
 pub fn record_key(txn: TxnId, number: u64, home: &EncodedKey) -> EncodedKey {
-    let whole = &home.as_bytes()[..];
+    let whole = home.as_bytes();
     let needed = same_token_prefix(whole).filter(|_| home.keyspace().placement() == Placement::Column);
     let (begin, node) = (txn.begin.0.to_be_bytes(), txn.node.0.to_be_bytes());
     let key = [&begin[..], &node, &number.to_be_bytes(), needed.unwrap_or(whole)].concat();
@@ -55,7 +55,9 @@ impl EncodedKey {
     /// The key that decides its partition. Only a change record has another than its own.
     #[inline]
     pub fn home(&self) -> Cow<'_, Self> {
-        let home = self.is_change_record().then(|| Self::from_stored(self.as_bytes().slice(HOME..)).ok());
+        let home = self.is_change_record().then(|| {
+            self.as_bytes().get(HOME..).filter(|home| home.len() >= Self::KEYSPACE_BYTES).map(Self::copied)
+        });
         home.flatten().map_or(Cow::Borrowed(self), Cow::Owned)
     }
 }

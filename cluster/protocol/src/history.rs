@@ -117,7 +117,7 @@ impl HistoryScan {
     pub fn includes(&self, key: &[u8], timestamp: Timestamp) -> bool {
         self.since.is_none_or(|since| since < timestamp)
             && timestamp <= self.upto
-            && (key, Reverse(timestamp)) >= (&self.start.key.as_bytes()[..], Reverse(self.start.timestamp))
+            && (key, Reverse(timestamp)) >= (self.start.key.as_bytes(), Reverse(self.start.timestamp))
     }
 }
 

@@ -4,8 +4,11 @@ use crate::error::Error;
 use crate::ids::KeyspaceId;
 use crate::keyspace::{KeyKind, Placement, row_of_local};
 use bytes::Bytes;
-use serde::{Deserialize, Serialize};
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use std::borrow::Cow;
+use std::cmp::Ordering;
 use std::fmt;
+use std::hash::{Hash, Hasher};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 /// A valid key of some keyspace. Its bytes are shared, so a clone is cheap.
@@ -46,9 +49,58 @@ impl fmt::Debug for Key {
 
 /// A key as it is stored: the keyspace's number in four big-endian bytes, then the key. Order within a
 /// keyspace is the order of keys, so a scan is a range.
-#[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-#[serde(transparent)]
-pub struct EncodedKey(Bytes);
+#[derive(Clone)]
+pub struct EncodedKey(KeyBytes);
+
+/// The longest encoded key that needs no allocation, and whose copies count no references.
+const INLINE_BYTES_MAX: usize = 38;
+
+#[derive(Clone)]
+enum KeyBytes {
+    Inline(u8, [u8; INLINE_BYTES_MAX]),
+    Shared(Bytes),
+}
+
+impl PartialEq for EncodedKey {
+    #[inline]
+    fn eq(&self, other: &Self) -> bool {
+        self.as_bytes() == other.as_bytes()
+    }
+}
+
+impl Eq for EncodedKey {}
+
+impl Ord for EncodedKey {
+    #[inline]
+    fn cmp(&self, other: &Self) -> Ordering {
+        self.as_bytes().cmp(other.as_bytes())
+    }
+}
+
+impl PartialOrd for EncodedKey {
+    #[inline]
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+impl Hash for EncodedKey {
+    fn hash<H: Hasher>(&self, state: &mut H) {
+        self.as_bytes().hash(state);
+    }
+}
+
+impl Serialize for EncodedKey {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        serializer.serialize_bytes(self.as_bytes())
+    }
+}
+
+impl<'de> Deserialize<'de> for EncodedKey {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        serde_bytes::deserialize(deserializer).map(|bytes: Cow<'de, [u8]>| Self::copied(&bytes))
+    }
+}
 
 impl EncodedKey {
     /// How many bytes the keyspace's number takes.
@@ -61,23 +113,30 @@ impl EncodedKey {
     }
 
     /// Joins a keyspace and raw bytes: a scan bound, which need not be a valid key.
+    #[inline]
     pub fn from_parts(keyspace: KeyspaceId, bytes: &[u8]) -> Self {
-        let mut joined = Vec::with_capacity(Self::KEYSPACE_BYTES + bytes.len());
-        joined.extend_from_slice(&keyspace.0.to_be_bytes());
-        joined.extend_from_slice(bytes);
-        Self(joined.into())
+        Self::joined(&keyspace.0.to_be_bytes(), bytes)
+    }
+
+    #[inline]
+    fn joined(first: &[u8], second: &[u8]) -> Self {
+        let (length, mut bytes) = (first.len() + second.len(), [0; INLINE_BYTES_MAX]);
+        if length > INLINE_BYTES_MAX {
+            return Self(KeyBytes::Shared([first, second].concat().into()));
+        }
+        bytes[..first.len()].copy_from_slice(first);
+        bytes[first.len()..length].copy_from_slice(second);
+        Self(KeyBytes::Inline(length as u8, bytes))
     }
 
     /// The immediate successor of a key, formed by appending a zero byte.
     pub fn after(keyspace: KeyspaceId, key: &[u8]) -> Self {
-        let mut next = key.to_vec();
-        next.push(0);
-        Self::from_parts(keyspace, &next)
+        Self::from_parts(keyspace, key).successor()
     }
 
     /// The first key after this one.
     pub fn successor(&self) -> Self {
-        Self([&self.0[..], &[0]].concat().into())
+        Self::joined(self.as_bytes(), &[0])
     }
 
     /// Wraps an encoded key that was read from the log, a checkpoint or a peer.
@@ -89,55 +148,68 @@ impl EncodedKey {
         if bytes.len() < Self::KEYSPACE_BYTES {
             return Err(Error::invalid(format!("a stored key has only {} bytes", bytes.len())));
         }
-        Ok(Self(bytes))
+        Ok(Self(KeyBytes::Shared(bytes)))
     }
 
     /// Copies bytes that [`Self::as_bytes`] returned.
     #[doc(hidden)]
     #[inline]
     pub fn copied(bytes: &[u8]) -> Self {
-        Self(Bytes::copy_from_slice(bytes))
+        Self::joined(bytes, &[])
     }
 
     /// All bytes, keyspace first.
     #[inline]
-    pub fn as_bytes(&self) -> &Bytes {
-        &self.0
+    pub fn as_bytes(&self) -> &[u8] {
+        match &self.0 {
+            KeyBytes::Inline(length, bytes) => &bytes[..usize::from(*length).min(INLINE_BYTES_MAX)],
+            KeyBytes::Shared(bytes) => bytes,
+        }
+    }
+
+    /// The same, owned.
+    pub fn to_bytes(&self) -> Bytes {
+        self.bytes_from(0)
+    }
+
+    fn bytes_from(&self, start: usize) -> Bytes {
+        match &self.0 {
+            KeyBytes::Inline(..) => Bytes::copy_from_slice(&self.as_bytes()[start..]),
+            KeyBytes::Shared(bytes) => bytes.slice(start..),
+        }
     }
 
     /// The key's keyspace.
     #[inline]
     pub fn keyspace(&self) -> KeyspaceId {
-        keyspace_of(&self.0)
+        keyspace_of(self.as_bytes())
     }
 
     /// The key's own bytes, without the keyspace.
     #[inline]
-    pub fn user_key(&self) -> Bytes {
-        self.0.slice(Self::KEYSPACE_BYTES..)
+    pub fn user_bytes(&self) -> &[u8] {
+        &self.as_bytes()[Self::KEYSPACE_BYTES..]
     }
 
-    /// Like [`Self::user_key`], but consumes the encoded key.
-    #[inline]
-    pub fn into_user_key(mut self) -> Bytes {
-        bytes::Buf::advance(&mut self.0, Self::KEYSPACE_BYTES);
-        self.0
+    /// The same, owned.
+    pub fn user_key(&self) -> Bytes {
+        self.bytes_from(Self::KEYSPACE_BYTES)
     }
 
     /// Whether it is the key of a partition's internal record.
     #[inline]
     pub fn is_internal(&self) -> bool {
-        is_internal(&self.0)
+        is_internal(self.as_bytes())
     }
 
     /// The key's position on a ring. In a colocation group, all keys of an ordered keyspace have the same one.
     pub(crate) fn ring_token(&self) -> Token {
-        ring_token_of(&self.0)
+        ring_token_of(self.as_bytes())
     }
 
     /// The key's position on the ring, if its keyspace is not ordered.
     pub fn token(&self) -> Token {
-        token_of(&self.0)
+        token_of(self.as_bytes())
     }
 }
 
@@ -197,7 +269,7 @@ pub fn is_internal(encoded: &[u8]) -> bool {
 
 impl fmt::Debug for EncodedKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.0.escape_ascii().to_string())
+        f.write_str(&self.as_bytes().escape_ascii().to_string())
     }
 }
 
@@ -237,6 +309,21 @@ mod tests {
         assert!(encode("a\0") < encode("ab"));
         assert!(encode("zz") < EncodedKey::from_parts(KeyspaceId(2), b""));
         assert_eq!(encode("abc").user_key(), "abc");
+    }
+
+    #[test]
+    fn short_and_long_keys_compare_and_encode_as_their_bytes() {
+        for length in INLINE_BYTES_MAX - 6..INLINE_BYTES_MAX {
+            let key = EncodedKey::from_parts(KeyspaceId::DEFAULT, &vec![7; length]);
+            let stored = EncodedKey::from_stored(key.to_bytes()).expect("has a keyspace");
+            assert_eq!((&key, key.user_key()), (&stored, vec![7; length].into()));
+            assert_eq!(key.successor().user_bytes(), [key.user_bytes(), &[0]].concat());
+            assert!(stored < key.successor());
+
+            let encoded = rmp_serde::to_vec(&key).expect("encodes");
+            assert_eq!(encoded, rmp_serde::to_vec(&key.to_bytes()).expect("encodes"));
+            assert_eq!(rmp_serde::from_slice::<EncodedKey>(&encoded).expect("decodes"), key);
+        }
     }
 
     #[test]

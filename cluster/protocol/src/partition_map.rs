@@ -194,7 +194,7 @@ impl PartitionMap {
         {
             return vec![*only];
         }
-        let (first, last) = (start.user_key(), end.user_key());
+        let (first, last) = (start.user_bytes(), end.user_bytes());
         let is_bounded = end.keyspace() == keyspace;
         let within = match keyspace.placement() {
             placement if placement.is_ordered() => {
@@ -207,7 +207,7 @@ impl PartitionMap {
                 &partitions[from..upto.max(from)]
             }
             placement => {
-                let common = if is_bounded { common_prefix(&first, &last) } else { &[] };
+                let common = if is_bounded { common_prefix(first, last) } else { &[] };
                 match placement.shared_part(common) {
                     Some(part) => {
                         let after = after(partitions, Token::of_part(keyspace, part));

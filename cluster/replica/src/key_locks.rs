@@ -314,25 +314,39 @@ impl<C: Caller> Replica<C> {
         now: Duration,
         lease: Duration,
     ) -> Vec<KeyOutcome> {
-        if !self.may_lock_inline() || !self.leads_with_lease(now, lease) {
-            return Vec::new();
-        }
-        self.locks.grants += 1;
-        let grant = (self.id, Grant::new(self.group.term(), self.locks.grants));
-        let outcome = |lock: &KeyLock| {
-            if let Some(outcome) = self.lock_early_inline(txn, lock, now) {
-                return Some(outcome);
-            }
-            let found = self.settled_value(&lock.key, floor)?;
-            let is_kept = lock.is_kept(&found);
-            // For a lock that is not kept, another holder may be about to change the key. Weakening one's own lock needs a turn.
-            let is_done = match is_kept {
-                true => self.locks.core.take_free(&lock.key, txn, lock.mode, now.as_millis() as u64),
-                false => !self.locks.core.is_locked_besides(&lock.key, Some(txn)),
-            };
-            is_done.then(|| KeyOutcome { grant: is_kept.then_some(grant), found: Some(found) })
+        let Some(grant) = self.begin_inline_grant(now, lease) else { return Vec::new() };
+        keys.iter().map_while(|lock| self.lock_key_inline((txn, grant), lock, floor, now)).collect()
+    }
+
+    /// The grant for the following calls of [`Self::lock_key_inline`], if locks need no turn now.
+    pub fn begin_inline_grant(&mut self, now: Duration, lease: Duration) -> Option<Grant> {
+        (self.may_lock_inline() && self.leads_with_lease(now, lease)).then(|| {
+            self.locks.grants += 1;
+            Grant::new(self.group.term(), self.locks.grants)
+        })
+    }
+
+    /// Locks and reads a key, unless either would have to wait.
+    pub fn lock_key_inline(
+        &mut self,
+        (txn, grant): (TxnId, Grant),
+        lock: &KeyLock,
+        floor: Timestamp,
+        now: Duration,
+    ) -> Option<KeyOutcome> {
+        let Some(found) = self.settled_value(&lock.key, floor) else {
+            return self.lock_early_inline(txn, lock, now);
         };
-        keys.iter().map_while(outcome).collect()
+        let is_kept = lock.is_kept(&found);
+        // For a lock that is not kept, another holder may be about to change the key. Weakening one's own lock needs a turn.
+        let is_done = match is_kept {
+            true => self.locks.core.take_free(&lock.key, txn, lock.mode, now.as_millis() as u64),
+            false => !self.locks.core.is_locked_besides(&lock.key, Some(txn)),
+        };
+        match is_done {
+            true => Some(KeyOutcome { grant: is_kept.then_some((self.id, grant)), found: Some(found) }),
+            false => self.lock_early_inline(txn, lock, now),
+        }
     }
 
     /// Grants a key early, if no other transaction waits for it.

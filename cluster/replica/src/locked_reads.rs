@@ -42,10 +42,16 @@ impl<C: Caller> Replica<C> {
             return None;
         }
 
-        let value = self.value(key, Timestamp::MAX).ok()?;
         // A two-phase commit gets its timestamp in another partition, so this one's log may not have reached it.
-        let newest = value.as_ref().map(|found| found.version).or_else(|| self.state.newest_timestamp(key));
-        let since = [newest, self.committed_intent(key)].into_iter().flatten().fold(since, Timestamp::max);
+        let committed = self.committed_intent(key);
+        let (value, newest) = match committed {
+            Some(_) => (self.value(key, Timestamp::MAX).ok()?, self.state.newest_timestamp(key)),
+            None => self.state.get_newest(key).ok()?,
+        };
+        let since = [value.as_ref().map(|found| found.version).or(newest), committed]
+            .into_iter()
+            .flatten()
+            .fold(since, Timestamp::max);
         value.as_ref().is_none_or(|found| found.ends.is_none()).then_some(LockedValue::new(value, since))
     }
 }

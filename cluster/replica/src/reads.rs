@@ -385,14 +385,16 @@ impl<C: Caller> Replica<C> {
         may || self.are_keys_closed(ops)
     }
 
-    /// Visits the results of gets that need no wait. None once one has failed, or is not in memory.
-    pub fn visit_values(&self, gets: &[KeyOp], mut visit: impl FnMut(Option<Versioned>)) -> Option<()> {
-        self.state.prefetch(gets.iter().map(KeyOp::key));
-        for get in gets {
-            let Ok(Ok(KeyResult::Value(found))) = self.answer_key(get) else { return None };
-            visit(found);
-        }
-        Some(())
+    /// The result of a get that needs no turn. None if it is not in memory, or fails.
+    pub fn answer_get(&self, get: &KeyOp) -> Option<Option<Versioned>> {
+        if let Ok(Ok(KeyResult::Value(found))) = self.answer_key(get) { Some(found) } else { None }
+    }
+
+    /// The same for several, without a copy. See [`PartitionState::visit_values`].
+    pub fn visit_values(&self, gets: &[KeyOp], visit: &mut dyn FnMut(Option<&[u8]>)) -> Option<()> {
+        gets.iter()
+            .all(|get| self.committed_intent(get.key()).is_none())
+            .then(|| self.state.visit_values(gets, visit))?
     }
 
     /// The state, if this leader can answer a scan at its snapshot without waiting.

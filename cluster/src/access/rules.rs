@@ -324,7 +324,7 @@ impl Rules {
         let result = match need {
             Permission::SignedIn => Ok(()),
             Permission::Key(rights, key) => {
-                rights.iter().try_for_each(|&right| has(right, Some(key.keyspace()), &key.user_key()))
+                rights.iter().try_for_each(|&right| has(right, Some(key.keyspace()), key.user_bytes()))
             }
             Permission::Range(keyspace, prefix) => has(Right::Scan, Some(*keyspace), prefix),
             Permission::Keyspace(keyspace) => has(Right::Admin, Some(*keyspace), b""),
@@ -396,7 +396,7 @@ impl Rules {
         self.check(user, &Permission::Key(rights, op.key()))?;
         match op {
             KeyOp::Get { key, at: Some(at) } => {
-                self.check_since(user, (Right::Read, key.keyspace(), &key.user_key()), *at)
+                self.check_since(user, (Right::Read, key.keyspace(), key.user_bytes()), *at)
             }
             _ => Ok(()),
         }

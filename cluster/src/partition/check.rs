@@ -36,7 +36,7 @@ pub(super) struct Walk {
 impl Walk {
     /// Accounts for a change of a key's newest version, given the digests of the old and new live values, if any.
     pub(super) fn changed(&mut self, key: &[u8], old: Option<Digest>, new: Option<Digest>) {
-        if *key >= **self.next.as_bytes() {
+        if *key >= *self.next.as_bytes() {
             return;
         }
         if let Some(old) = old {

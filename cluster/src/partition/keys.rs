@@ -24,6 +24,7 @@ use crate::key::EncodedKey;
 use crate::timestamp::Timestamp;
 use coverage::{Coverage, Used};
 use memchr::{memchr, memchr_iter};
+use smallvec::SmallVec;
 use std::hint::black_box;
 use std::ops::{Bound, RangeBounds};
 use xxhash_rust::xxh3::xxh3_64;
@@ -34,7 +35,7 @@ const LEAF_MAX: usize = if cfg!(test) { 8 } else { 128 };
 /// The number of keys whose memory is fetched together.
 pub(super) const PREFETCHED_KEYS: usize = 32;
 
-/// For fewer keys, the second lookup costs more than it saves.
+/// For fewer keys, that costs more than it saves.
 const PREFETCHED_KEYS_MIN: usize = 4;
 
 /// The number of slots by which a leaf grows.
@@ -88,25 +89,67 @@ pub(super) struct Place {
     nth: usize,
 }
 
+/// A key's position, or as an error the index of the leaf where it belongs.
+pub(super) type Found = Result<Place, usize>;
+
+/// The results of [`Keys::look_up_all`].
+pub(super) type AllFound = SmallVec<[Found; 4]>;
+
 impl Keys {
     /// The key's position, or as an error its insertion point.
     pub(super) fn find(&self, key: &[u8]) -> Result<Place, Place> {
-        self.look_up(key).map_err(|leaf| {
-            let chains = &self.leaves[leaf].chains;
-            // Each step of a search misses the processor's cache, and many new keys are ascending.
-            let nth = match chains.last().is_none_or(|last| last.key() < key) {
-                true => chains.len(),
-                false => chains.partition_point(|chain| chain.key() < key),
-            };
-            Place { leaf, nth }
-        })
+        self.look_up(key).map_err(|leaf| self.insertion_point(leaf, key))
     }
 
-    /// The key's position, or as an error the index of the leaf where it belongs.
-    fn look_up(&self, key: &[u8]) -> Result<Place, usize> {
-        let leaf = self.leaf_of(key);
+    /// The same, without a search if the key is still where an earlier lookup has found it, or still belongs in that leaf.
+    pub(super) fn find_again(&self, key: &[u8], earlier: Found) -> Result<Place, Place> {
+        if let Ok(place) = earlier
+            && self
+                .leaves
+                .get(place.leaf)
+                .and_then(|leaf| leaf.chains.get(place.nth))
+                .is_some_and(|chain| chain.key() == key)
+        {
+            return Ok(place);
+        }
+        let leaf = self.leaf_near(earlier.map_or_else(|leaf| leaf, |place| place.leaf), key);
+        self.look_up_in(leaf, tag(key), key).map_err(|leaf| self.insertion_point(leaf, key))
+    }
+
+    fn insertion_point(&self, leaf: usize, key: &[u8]) -> Place {
+        let chains = &self.leaves[leaf].chains;
+        // Each step of a search misses the processor's cache, and many new keys are ascending.
+        let nth = match chains.last().is_none_or(|last| last.key() < key) {
+            true => chains.len(),
+            false => chains.partition_point(|chain| chain.key() < key),
+        };
+        Place { leaf, nth }
+    }
+
+    /// The position of a key that does not precede `first`. Within that leaf it gallops, and so reads only keys near those between the two.
+    fn place_from(&self, first: Place, key: &[u8]) -> Place {
+        let leaf = self.leaf_near(first.leaf, key);
+        if leaf != first.leaf {
+            return self
+                .look_up_in(leaf, tag(key), key)
+                .unwrap_or_else(|leaf| self.insertion_point(leaf, key));
+        }
+        let (chains, mut end) = (&self.leaves[leaf].chains[first.nth..], 1);
+        while end < chains.len() && chains[end - 1].key() < key {
+            end *= 4;
+        }
+        let nearest = &chains[end / 4..end.min(chains.len())];
+        Place { leaf, nth: first.nth + end / 4 + nearest.partition_point(|chain| chain.key() < key) }
+    }
+
+    pub(super) fn look_up(&self, key: &[u8]) -> Found {
+        self.look_up_in(self.leaf_of(key), tag(key), key)
+    }
+
+    #[inline]
+    fn look_up_in(&self, leaf: usize, tag: u8, key: &[u8]) -> Found {
         let Leaf { tags, chains, .. } = &*self.leaves[leaf];
-        let nth = memchr_iter(tag(key), tags).find(|&nth| chains[nth].key() == key);
+        let nth = memchr_iter(tag, tags).find(|&nth| chains[nth].key() == key);
         nth.map(|nth| Place { leaf, nth }).ok_or(leaf)
     }
 
@@ -115,24 +158,49 @@ impl Keys {
         candidates.start + self.leaves[candidates].partition_point(|leaf| *leaf.from <= *key) - 1
     }
 
-    /// Loads the memory that lookups of the first [`PREFETCHED_KEYS`] keys will read. One lookup is a series of cache misses, and in a tight
-    /// loop the processor overlaps those of different keys.
-    pub(super) fn prefetch<'k>(&self, keys: impl ExactSizeIterator<Item = &'k [u8]>) {
+    /// [`Self::leaf_of`], which tries one leaf first.
+    fn leaf_near(&self, leaf: usize, key: &[u8]) -> usize {
+        let has_begun = |leaf: usize| self.leaves.get(leaf).is_some_and(|leaf| *leaf.from <= *key);
+        if has_begun(leaf) && !has_begun(leaf + 1) { leaf } else { self.leaf_of(key) }
+    }
+
+    /// Looks up several keys. One lookup is a series of cache misses, and in a tight loop the processor overlaps those of different keys.
+    pub(super) fn look_up_all<'k>(&self, mut keys: impl ExactSizeIterator<Item = &'k [u8]>) -> AllFound {
         if keys.len() < PREFETCHED_KEYS_MIN {
-            return;
+            return keys.map(|key| self.look_up(key)).collect();
         }
-        let keys = keys.take(PREFETCHED_KEYS);
-        let leaves: Vec<_> = keys.map(|key| (&*self.leaves[self.leaf_of(key)], tag(key))).collect();
-        black_box(
-            leaves.iter().flat_map(|(leaf, _)| leaf.tags.iter().step_by(64)).fold(0, |all, tag| all ^ tag),
-        );
-        let chains: Vec<_> =
-            leaves.iter().filter_map(|(leaf, tag)| leaf.chains.get(memchr(*tag, &leaf.tags)?)).collect();
-        black_box(chains.iter().filter(|chain| matches!(chain, Chain::Packed(_))).count());
-        black_box(chains.iter().fold(0, |all, chain| all ^ chain.key().len() ^ chain.len()));
-        black_box(chains.iter().fold(0, |all, chain| {
-            all ^ chain.newest().timestamp.0 ^ u64::from(chain.key().last().copied().unwrap_or(0))
-        }));
+        let (mut all, mut last, mut is_near) = (AllFound::with_capacity(keys.len()), 0, true);
+        let mut batch = SmallVec::<[(&[u8], usize, u8); PREFETCHED_KEYS]>::new();
+        while keys.len() > 0 {
+            batch.clear();
+            batch.extend(keys.by_ref().take(PREFETCHED_KEYS).map(|key| {
+                let leaf = if is_near { self.leaf_near(last, key) } else { self.leaf_of(key) };
+                is_near = std::mem::replace(&mut last, leaf) == leaf;
+                (key, leaf, tag(key))
+            }));
+            let tags = batch.iter().map(|(_, leaf, _)| &self.leaves[*leaf].tags);
+            black_box(tags.fold(0, |all, tags| all ^ tags.first().unwrap_or(&0) ^ tags.last().unwrap_or(&0)));
+
+            // The first key with the same tag is usually the wanted one.
+            let first = all.len();
+            all.extend(batch.iter().map(|&(_, leaf, tag)| {
+                memchr(tag, &self.leaves[leaf].tags).map(|nth| Place { leaf, nth }).ok_or(leaf)
+            }));
+            black_box(all[first..].iter().flatten().fold(0, |all, place| all ^ self.at(*place).key().len()));
+            for (found, &(key, leaf, tag)) in all[first..].iter_mut().zip(&batch) {
+                if found.is_ok_and(|place| self.at(place).key() != key) {
+                    *found = self.look_up_in(leaf, tag, key);
+                }
+            }
+        }
+        all
+    }
+
+    /// Loads the memory that lookups of the first [`PREFETCHED_KEYS`] keys will read.
+    pub(super) fn prefetch<'k>(&self, keys: impl ExactSizeIterator<Item = &'k [u8]>) {
+        if keys.len() >= PREFETCHED_KEYS_MIN {
+            black_box(self.look_up_all(keys.take(PREFETCHED_KEYS)));
+        }
     }
 
     pub(super) fn at(&self, place: Place) -> &Chain {

@@ -8,6 +8,7 @@
 //!
 //! Different bounds can have equal heads. Only then does the caller compare whole keys.
 
+use crate::key_map::head_of;
 use crate::learned::LearnedIndex;
 use std::ops::Range;
 
@@ -20,10 +21,8 @@ pub(super) struct LeafBounds {
 
 /// The first bytes, padded with zeros, as a number with the same order.
 fn head(rest: &[u8]) -> u128 {
-    let mut bytes = [0; size_of::<u128>()];
-    let length = rest.len().min(bytes.len());
-    bytes[..length].copy_from_slice(&rest[..length]);
-    u128::from_be_bytes(bytes)
+    let (high, low) = head_of(rest);
+    u128::from(high) << 64 | u128::from(low)
 }
 
 impl LeafBounds {

@@ -54,7 +54,7 @@ pub(super) struct Reserved {
 impl Reserved {
     pub(super) fn contains(&self, key: &[u8]) -> bool {
         let is_within =
-            |range: &ChangedSince| **range.start.as_bytes() <= *key && *key < **range.end.as_bytes();
+            |range: &ChangedSince| *range.start.as_bytes() <= *key && *key < *range.end.as_bytes();
         self.is_set && (self.keys.contains(key) || self.ranges.keys().any(is_within))
     }
 }
@@ -118,7 +118,7 @@ impl PartitionState {
         };
         if !self.reserved.is_set {
             let mut keys = BTreeSet::new();
-            self.visit_needs(command, &mut |key, _| keys.extend([key.as_bytes().clone()]));
+            self.visit_needs(command, &mut |key, _| keys.extend([key.to_bytes()]));
             let ranges = self.ranges_of(command).map(|range| (range.clone(), range.start)).collect();
             self.reserved = Reserved { is_set: true, keys, ranges, expiry_searches: BTreeMap::new() };
         }

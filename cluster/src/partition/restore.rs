@@ -39,7 +39,7 @@ impl PartitionRestore {
     /// When the record of an undecided transaction cannot be read.
     pub fn add(&mut self, stored: &StoredVersion) -> Result<(), Error> {
         let PartitionState { keys, counters, ends, holdings, checkpoints, .. } = &mut self.state;
-        let (key, version) = (&stored.key.as_bytes()[..], stored.version.view());
+        let (key, version) = (stored.key.as_bytes(), stored.version.view());
         if records::is_holding(key) {
             return if version.index == self.header.index {
                 records::restore(holdings, stored)

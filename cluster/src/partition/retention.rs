@@ -44,7 +44,7 @@ impl Retention {
     }
 
     fn has_ended(&self, end: Timestamp, key: &[u8]) -> bool {
-        self.ended.as_ref().is_some_and(|(last, last_key)| (end, key) <= (*last, &last_key.as_bytes()[..]))
+        self.ended.as_ref().is_some_and(|(last, last_key)| (end, key) <= (*last, last_key.as_bytes()))
     }
 }
 
@@ -52,7 +52,7 @@ impl MergeFilter for Retention {
     fn decide(&self, entry: &Entry<'_>) -> Verdict {
         let Entry { key, timestamp, value, expires } = *entry;
         if self.purged.contains(keyspace_of(key))
-            || records::is_holding(key) && *key < **self.first_holding.as_bytes()
+            || records::is_holding(key) && *key < *self.first_holding.as_bytes()
             || part_of(key).is_some_and(|(txn, part)| self.staged.get(&txn).is_none_or(|&first| part < first))
         {
             return Verdict::Discard;

@@ -11,7 +11,7 @@ use crate::ids::KeyspaceId;
 use crate::key::EncodedKey;
 use crate::mvcc::{Value, VersionView};
 use crate::run::{Access, RunPage, RunScan};
-use crate::wire::{PackedPage, RangePage, RangeScan, Versioned};
+use crate::wire::{PackedEntries, RangePage, RangeScan, Versioned};
 use bytes::Bytes;
 use std::cmp::Ordering;
 
@@ -67,9 +67,9 @@ impl PartitionState {
     }
 
     /// The same page without versions and keyspace prefixes. Values are as they are stored.
-    pub fn scan_packed(&self, scan: &RangeScan) -> Option<PackedPage> {
+    pub fn scan_packed(&self, scan: &RangeScan) -> Option<PackedEntries> {
         let limit = scan.limit as usize;
-        let mut page = PackedPage::default();
+        let mut page = PackedEntries::default();
         let more = self.visit(scan, &mut Budget::of(scan), |key, version| {
             let (key, value) =
                 (&key[EncodedKey::KEYSPACE_BYTES..], version.value.as_deref().unwrap_or_default());
@@ -82,7 +82,7 @@ impl PartitionState {
             }
             page.push(key, value);
         });
-        Some(PackedPage { more: more.ok()?, ..page })
+        Some(PackedEntries { more: more.ok()?, ..page })
     }
 
     fn collect(

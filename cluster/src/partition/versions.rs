@@ -42,7 +42,7 @@ impl PartitionState {
             return page;
         }
         let flushed = self.checkpoints.committed();
-        let newest = |key: &[u8]| match *key == **scan.start.key.as_bytes() {
+        let newest = |key: &[u8]| match *key == *scan.start.key.as_bytes() {
             true => scan.upto.min(scan.start.timestamp),
             false => scan.upto,
         };

@@ -21,6 +21,9 @@ impl Group {
         if !self.leads() || !membership.votes(self.options.me) {
             return None;
         }
+        if membership.voters.len() == 1 && !membership.is_joint() {
+            return Some(now);
+        }
         let acked_at = |voters: &BTreeSet<NodeId>| {
             let acked_at = |node: &NodeId| match *node == self.options.me {
                 true => Some(now),
@@ -40,7 +43,8 @@ impl Group {
     /// Whether this replica may serve reads without contacting followers, given that all voters grant leases of this duration.
     pub fn has_lease(&self, now: Duration, lease: Duration) -> bool {
         let has_transferred = self.transfer_term == self.term() && !is_planted(Planted::LeaseWhenGivenAway);
-        let usable = lease * (100 - LEASE_MARGIN_PERCENT) / 100;
+        let usable =
+            Duration::from_nanos(lease.as_nanos() as u64 / 100 * u64::from(100 - LEASE_MARGIN_PERCENT));
         let holds = |at: Duration| {
             now < at + usable || is_planted(Planted::WakingRenewsLease) && at < self.sleep.woke_at
         };

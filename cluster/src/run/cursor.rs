@@ -44,7 +44,7 @@ impl Run {
         }
         let (mut start, mut end) = ((key, Reverse(timestamp)), end);
         if let Some(slice) = &self.slice {
-            start = start.max((&slice.start.as_bytes()[..], Reverse(Timestamp::MAX)));
+            start = start.max((slice.start.as_bytes(), Reverse(Timestamp::MAX)));
             end = end.min(slice.limit());
         }
         let newest = self.visible_at(Timestamp::MAX);

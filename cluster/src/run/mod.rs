@@ -189,7 +189,7 @@ impl Run {
     pub fn keys(&self) -> (&[u8], &[u8]) {
         let (first, last) = (self.root.get(0).map_or(&[][..], |entry| entry.key), &*self.last_key);
         match &self.slice {
-            Some(slice) => (first.max(&slice.start.as_bytes()[..]), last.min(slice.limit())),
+            Some(slice) => (first.max(slice.start.as_bytes()), last.min(slice.limit())),
             None => (first, last),
         }
     }

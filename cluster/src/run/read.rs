@@ -39,7 +39,7 @@ pub fn versions_after(
     after: Option<&(EncodedKey, Timestamp)>,
     bytes_max: usize,
 ) -> Result<Vec<StoredVersion>, RunError> {
-    let (key, timestamp) = after.map_or((&[][..], Timestamp::MAX), |(key, at)| (&key.as_bytes()[..], *at));
+    let (key, timestamp) = after.map_or((&[][..], Timestamp::MAX), |(key, at)| (key.as_bytes(), *at));
     let mut cursor = Cursor::new(run.clone(), Access::Background);
     cursor.seek(key, timestamp)?;
     if cursor.entry().is_some_and(|entry| entry.key == key && entry.timestamp == timestamp) {
@@ -241,7 +241,7 @@ impl Visible {
 
     /// Moves forward to the next entry that is not newer than the snapshot.
     fn settle(&mut self, scan: &RunScan) -> Result<(), RunError> {
-        let end = &scan.end.as_bytes()[..];
+        let end = scan.end.as_bytes();
         loop {
             self.cursor.skip_hidden(Some(end))?;
             let Some(entry) = self.cursor.entry().filter(|entry| entry.key < end) else { break };
@@ -262,7 +262,7 @@ impl Visible {
             self.cursor.seek(&key, Timestamp::MAX)?;
             let has_previous = self.cursor.previous()?;
             let oldest =
-                self.cursor.entry().filter(|entry| has_previous && *entry.key >= **scan.start.as_bytes());
+                self.cursor.entry().filter(|entry| has_previous && *entry.key >= *scan.start.as_bytes());
             let Some(oldest) = oldest else {
                 self.is_done = true;
                 return Ok(());

@@ -111,10 +111,10 @@ impl Slice {
         if let Some(home) = home_of(key) {
             return self.hides(home).map(|_| Hidden::Key);
         }
-        if *key < **self.start.as_bytes() {
+        if *key < *self.start.as_bytes() {
             return Some(Hidden::Before);
         }
-        if *key >= **self.end.as_bytes() {
+        if *key >= *self.end.as_bytes() {
             return Some(Hidden::After);
         }
         if self.excluded.contains(&keyspace_of(key)) {

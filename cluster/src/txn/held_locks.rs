@@ -128,10 +128,11 @@ impl HeldLocks {
         keys: &[EncodedKey],
         mode: LockMode,
     ) -> Result<(), Error> {
-        if self.terms.get(&partition) == Some(&RETIRED) {
+        let newest = self.terms.get(&partition).copied().unwrap_or(0);
+        if newest == RETIRED {
             return Err(Error::moved());
         }
-        if self.terms.get(&partition).is_some_and(|&newest| grant.term < newest) {
+        if grant.term < newest {
             return Err(Error::unavailable(format!("{partition} got a new leader while a lock was granted")));
         }
 
@@ -139,11 +140,9 @@ impl HeldLocks {
         holder.has_grants = true;
         let modes = holder.partitions.entry(partition).or_default();
         for key in keys {
-            match modes.get_mut(key) {
-                // The grant of a weaker mode does not confirm the stronger one.
-                Some(held) => *held = (mode, grant).max(*held),
-                None => drop(modes.insert(key.clone(), (mode, grant))),
-            }
+            let held = modes.get_or_try_insert(key, || Ok::<_, Error>((mode, grant)))?;
+            // The grant of a weaker mode does not confirm the stronger one.
+            *held = (mode, grant).max(*held);
         }
         Ok(())
     }

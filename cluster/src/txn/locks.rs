@@ -16,6 +16,7 @@ use super::{LockMode, LockSpans, Tickets, TxnId};
 use crate::error::Error;
 use crate::key::EncodedKey;
 use crate::key_map::KeyMap;
+use smallvec::SmallVec;
 use std::collections::{BTreeMap, BTreeSet};
 
 /// How long a node may be silent before it loses its locks, in milliseconds.
@@ -73,9 +74,9 @@ impl Waiter {
     }
 }
 
-/// The holders of one key.
+/// The holders of one key. Nearly all keys have one.
 #[derive(Debug, Default)]
-struct Holders(Vec<(TxnId, LockMode)>);
+struct Holders(SmallVec<[(TxnId, LockMode); 1]>);
 
 impl Holders {
     fn has(&self, txn: TxnId) -> bool {
@@ -100,8 +101,6 @@ impl Holders {
         if let Some((_, held)) = self.0.iter_mut().find(|(holder, _)| *holder == txn) {
             *held = mode.max(*held);
         } else {
-            // Nearly all keys have one holder, and a statement may lock a million keys.
-            self.0.reserve_exact(1);
             self.0.push((txn, mode));
         }
     }
@@ -307,7 +306,7 @@ impl Locks {
             if self.queues.contains_key(key) {
                 events.extend(self.lower(key, txn, None));
             } else if let Some(holders) = self.holders.get_mut(key) {
-                holders.0.retain(|&(holder, _)| holder != txn);
+                holders.0.retain(|&mut (holder, _)| holder != txn);
                 if holders.0.is_empty() {
                     self.holders.remove(key);
                 }
@@ -328,7 +327,7 @@ impl Locks {
         match (holders.0.iter_mut().find(|(holder, _)| *holder == txn), to) {
             (Some((_, held)), Some(to)) => *held = to.min(*held),
             _ => {
-                holders.0.retain(|&(holder, _)| holder != txn);
+                holders.0.retain(|&mut (holder, _)| holder != txn);
                 self.keys.entry(txn).and_modify(|(_, keys)| _ = keys.remove(key));
             }
         }

@@ -470,16 +470,20 @@ impl fmt::Display for Conflict {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
             Self::Changed { key, version } => {
-                write!(f, "the key {} was changed concurrently, at {version}", key.user_key().escape_ascii())
+                write!(
+                    f,
+                    "the key {} was changed concurrently, at {version}",
+                    key.user_bytes().escape_ascii()
+                )
             }
             Self::Blocked { key, by, writes: true } => {
-                write!(f, "the key {} is being written by transaction {by}", key.user_key().escape_ascii())
+                write!(f, "the key {} is being written by transaction {by}", key.user_bytes().escape_ascii())
             }
             Self::Blocked { key, by, writes: false } => {
                 write!(
                     f,
                     "the key {} was read by transaction {by}, which is committing",
-                    key.user_key().escape_ascii()
+                    key.user_bytes().escape_ascii()
                 )
             }
             Self::Staged { key, by, .. } => {
@@ -494,7 +498,7 @@ impl fmt::Display for Conflict {
                 write!(
                     f,
                     "the preceding write of the key {} was not committed",
-                    key.user_key().escape_ascii()
+                    key.user_bytes().escape_ascii()
                 )
             }
             Self::Moved => f.write_str("a partition is being split or merged"),

@@ -11,6 +11,7 @@ use crate::command::WriteOutcome;
 use crate::key::EncodedKey;
 use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};
+pub use trandb_api::txn::PackedEntries;
 
 /// An operation on one key, on its way to the key's partition. Already validated.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -73,28 +74,6 @@ pub struct RangePage {
     pub entries: Vec<(EncodedKey, Versioned)>,
     /// It stopped at a limit: there may be more keys after the last one.
     pub more: bool,
-}
-
-/// A page of one partition in one allocation, for a reader on the same node.
-#[derive(Debug, Default)]
-pub struct PackedPage {
-    /// Each key, without its keyspace, followed by its value.
-    pub bytes: Vec<u8>,
-    /// For each entry, where its key ends and where its value ends.
-    pub ends: Vec<[usize; 2]>,
-    /// There may be more keys after the last one.
-    pub more: bool,
-}
-
-impl PackedPage {
-    /// Adds an entry.
-    #[inline]
-    pub fn push(&mut self, key: &[u8], value: &[u8]) {
-        self.bytes.extend_from_slice(key);
-        let key_end = self.bytes.len();
-        self.bytes.extend_from_slice(value);
-        self.ends.push([key_end, self.bytes.len()]);
-    }
 }
 
 /// An SQL client's notification to all listeners of a channel.

@@ -31,7 +31,7 @@ fn key(text: &str) -> EncodedKey {
 }
 
 fn name(key: &EncodedKey) -> String {
-    String::from_utf8_lossy(&key.user_key()).into_owned()
+    String::from_utf8_lossy(key.user_bytes()).into_owned()
 }
 
 fn show(version: &Version) -> String {

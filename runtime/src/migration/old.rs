@@ -187,7 +187,7 @@ fn decode(mut name: &[u8], mut bytes: &[u8]) -> Option<StoredVersion> {
 }
 
 fn decrypt(cipher: &Cipher, StoredVersion { key: name, version }: StoredVersion) -> Option<StoredVersion> {
-    let associated = [&name.as_bytes()[..], &version.timestamp.0.to_be_bytes()].concat();
+    let associated = [name.as_bytes(), &version.timestamp.0.to_be_bytes()].concat();
     let mut plain = Bytes::from(cipher.open(&associated, version.value.as_ref()?).ok()?);
     let (flags, end) = (plain.try_get_u8().ok()?, Timestamp(plain.try_get_u64().ok()?));
     let key_bytes =

@@ -3,15 +3,15 @@
 //! Records are written to [`CHANGES`], which the store keeps in the partitions of their rows. Only replication slots read them.
 
 use crate::definitions::ObjectId;
-use crate::store::Mutation;
+use crate::store::{KeyspaceName, Mutation};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use std::sync::{Arc, LazyLock};
+use std::sync::LazyLock;
 pub use trandb_api::txn::RecordHome;
 use trandb_sql_types::error::{Result, SqlError};
 
 /// The keyspace of the puts that write records. It cannot be read.
-pub static CHANGES: LazyLock<Arc<str>> = LazyLock::new(|| "sql-changes".into());
+pub static CHANGES: LazyLock<KeyspaceName> = LazyLock::new(|| "sql-changes".into());
 
 /// A longer record is stored in several values, each after a byte that says whether it is the last.
 const PIECE_BYTES: usize = 512 << 10;

@@ -1,6 +1,7 @@
 //! The constraint checks and triggers that a transaction has deferred.
 
 use crate::definitions::{Deferral, ForeignKey, ObjectId, Table, Trigger, TriggerEvent};
+use crate::store::KeyspaceName;
 use bytes::Bytes;
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU32, AtomicU64, Ordering};
@@ -105,7 +106,7 @@ pub struct Waiting {
     /// The referenced or duplicate values.
     pub wanted: Row,
     /// The keyspace and key of the referencing row. None if the referenced row was deleted.
-    pub row: Option<(Arc<str>, Bytes)>,
+    pub row: Option<(KeyspaceName, Bytes)>,
 }
 
 impl Deferred {

@@ -8,7 +8,7 @@ use crate::definitions::{
     PG_CATALOG, PUBLIC_ROLE, Privileges, RoleId, Table,
 };
 use crate::privileges::{Directory, Rights};
-use std::sync::Arc;
+use crate::store::KeyspaceName;
 use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::{Array, Row, Value};
 
@@ -23,7 +23,13 @@ pub const PAGE_BYTES: i64 = 2048;
 /// All privileges of a large object.
 pub const PRIVILEGES: Privileges = Privileges(Privileges::SELECT.0 | Privileges::UPDATE.0);
 
-fn table(id: ObjectId, name: &str, keyspace: &Arc<str>, key_columns: u32, columns: &[(&str, Type)]) -> Table {
+fn table(
+    id: ObjectId,
+    name: &str,
+    keyspace: &KeyspaceName,
+    key_columns: u32,
+    columns: &[(&str, Type)],
+) -> Table {
     let column = |(id, (name, ty)): (u32, &(&str, Type))| {
         let mut column =
             Column { id, name: (*name).to_owned(), not_null: id <= key_columns, ..Column::default() };

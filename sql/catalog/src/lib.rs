@@ -10,6 +10,7 @@
 //! | `definitions` | the definitions of objects |
 //! | `row_version` | the versions of rows |
 //! | `stored` | the stored rows of a table |
+//! | `row_patch` | updates of some columns of a stored row |
 //! | `large` | values that are stored out of line |
 //! | `rewritten` | bulk passes over stored rows |
 //! | `index` | index kinds |
@@ -39,6 +40,7 @@ pub mod large_objects;
 pub mod legacy_record;
 pub mod privileges;
 pub mod rewritten;
+pub mod row_patch;
 pub mod row_version;
 mod statement_cost;
 pub mod statistics;

@@ -16,6 +16,9 @@ use trandb_sql_types::value::{Row, Value, from_text};
 /// A key and its value.
 pub type Entry<'a> = (&'a [u8], &'a [u8]);
 
+/// The memory of an entry that is borrowed. Its values are copied.
+pub(crate) static NO_MEMORY: Bytes = Bytes::new();
+
 /// A decoded row with its key and metadata.
 #[derive(Debug, Clone, PartialEq)]
 pub struct StoredRow {
@@ -152,6 +155,11 @@ pub fn build_value(table: &Table, values: &[Value], version: RowVersion, out: &m
     append_columns(table, (values, &[]), version, &[], out)
 }
 
+/// The value of a row's version cell.
+pub(crate) fn version_value(version: RowVersion) -> Value {
+    if version == RowVersion::NONE { Value::Null } else { version.into() }
+}
+
 fn append_columns(
     table: &Table,
     (values, others): (&[Value], &[(u64, Bytes)]),
@@ -159,7 +167,7 @@ fn append_columns(
     omitted: &[u32],
     out: &mut Vec<u8>,
 ) -> Result<()> {
-    let version = if version == RowVersion::NONE { Value::Null } else { version.into() };
+    let version = version_value(version);
     let version = Cell { id: VERSION_CELL, ty: Type::Int8, value: &version, writes_null: false };
     let cell = |(column, value)| {
         let is_stored = |column: &&Column| {
@@ -265,23 +273,46 @@ impl RowReader {
         Ok(StoredRow::with_key(key, values))
     }
 
-    /// The same, reusing the allocation of an existing row. `memory` contains the value.
-    pub fn read_into(&self, (key, value): Entry<'_>, memory: &Bytes, values: &mut Row) -> Result<()> {
-        spend(value.len())?;
+    /// The same for bytes that the row must not keep. The caller [spends](spend) their size once it holds no lock, because that may block.
+    ///
+    /// # Errors
+    /// `XX001`.
+    #[inline]
+    pub fn read_borrowed(&self, entry: Entry<'_>) -> Result<Row> {
+        let mut values = Row::with_capacity(self.empty.len());
+        self.decode_into(entry, &NO_MEMORY, &mut values)?;
+        Ok(values)
+    }
+
+    /// The same, reusing the allocation of an existing row. `memory` contains the value, unless it is empty.
+    #[inline]
+    pub fn read_into(&self, entry: Entry<'_>, memory: &Bytes, values: &mut Row) -> Result<()> {
+        spend(entry.1.len())?;
+        self.decode_into(entry, memory, values)
+    }
+
+    fn decode_into(&self, (key, value): Entry<'_>, memory: &Bytes, values: &mut Row) -> Result<()> {
         values.clear();
         values.reserve_exact(self.empty.len());
         values
             .extend(self.empty.iter().map(|empty| if empty.is_null() { Value::Null } else { empty.clone() }));
-        decode_columns((value, memory), values, &self.columns)?;
+        let mut cells = values.len();
         if let Some((parts, places)) = &self.key {
             let wanted = places.iter().rposition(Option::is_some).map_or(0, |last| last + 1);
             each_key_column(key, &parts[..wanted], |number, value| {
                 if let Some(place) = places[number] {
-                    values[place] = value;
+                    values[place].set(value);
+                    cells -= 1;
                 }
             })?;
         }
-        Ok(())
+        decode_columns((value, memory), values, (&self.columns, cells))
+    }
+
+    /// Leaves NULL at some output positions, instead of decoding their cells.
+    pub(crate) fn without_cells(mut self, is_skipped: impl Fn(usize) -> bool) -> Self {
+        self.columns.iter_mut().for_each(|column| _ = column.take_if(|(position, _)| is_skipped(*position)));
+        self
     }
 
     /// Returns where an output column is stored. None if it was dropped, or has a default for rows that predate it.

@@ -91,7 +91,7 @@ use futures_util::future::BoxFuture;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::store::{
-    KeyspaceHome, Placement, PolicyOptions, REFERENCE_SUFFIX, temporary_keyspace,
+    KeyspaceHome, KeyspaceName, Placement, PolicyOptions, REFERENCE_SUFFIX, temporary_keyspace,
 };
 use trandb_sql_exec::kv::Database;
 use trandb_sql_exec::sequences::Sequences;
@@ -258,7 +258,7 @@ impl Schema<'_> {
     }
 
     /// Creates a keyspace for the rows of a table, or for one of its indexes.
-    async fn keyspace(&mut self, table: &Table, id: ObjectId, placement: Placement) -> Result<Arc<str>> {
+    async fn keyspace(&mut self, table: &Table, id: ObjectId, placement: Placement) -> Result<KeyspaceName> {
         if table.schema == TEMPORARY {
             return Ok(temporary_keyspace(id));
         }
@@ -286,7 +286,7 @@ impl Schema<'_> {
     }
 
     /// Permits bulk ingest into a new keyspace, which only this transaction fills.
-    async fn make_private(&mut self, table: &Table, keyspace: &Arc<str>) -> Result<()> {
+    async fn make_private(&mut self, table: &Table, keyspace: &KeyspaceName) -> Result<()> {
         if table.schema == TEMPORARY {
             Ok(())
         } else {
@@ -296,7 +296,7 @@ impl Schema<'_> {
     }
 
     /// Creates an empty keyspace with the placement of `old`, which is dropped after the commit.
-    async fn replace_keyspace(&mut self, table: &Table, old: &str) -> Result<Arc<str>> {
+    async fn replace_keyspace(&mut self, table: &Table, old: &str) -> Result<KeyspaceName> {
         self.replace_keyspace_with(table, old, self.placement(table, old)?).await
     }
 
@@ -306,7 +306,7 @@ impl Schema<'_> {
         table: &Table,
         old: &str,
         placement: Placement,
-    ) -> Result<Arc<str>> {
+    ) -> Result<KeyspaceName> {
         self.exclude_writers(table, LockMode::AccessExclusive).await?;
         self.keyspaces.dropped.push(old.to_owned());
 

@@ -8,6 +8,7 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use trandb_sql_catalog::definitions::Catalog;
 use trandb_sql_catalog::definitions::ObjectId;
 use trandb_sql_catalog::statistics::{Builds, Statements};
+use trandb_sql_catalog::store::KeyspaceName;
 use trandb_sql_exec::kv::Database;
 use trandb_sql_exec::kv::replication::Replication;
 use trandb_sql_exec::sequences::Sequences;
@@ -44,7 +45,7 @@ pub struct NodeState {
 #[derive(Debug, Clone)]
 pub(crate) struct TokenRule {
     /// A table or index whose first column is the token.
-    pub(crate) keyspace: Arc<str>,
+    pub(crate) keyspace: KeyspaceName,
     /// The positions of the arguments that have been the token in each run since the rule was made.
     pub(crate) candidates: u32,
 }

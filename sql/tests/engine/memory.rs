@@ -22,8 +22,8 @@ use trandb_sql::pushdown::{
     rows_to_bytes,
 };
 use trandb_sql::store::{
-    Activity, CATALOG, KeyspaceHome, Mutation, Notification, PackedPuts, Page, Placement, Range, ReadMode,
-    ReadScope, Snapshot, Values, WeakLock, stored_range,
+    Activity, CATALOG, KeyspaceHome, KeyspaceName, Mutation, Notification, PackedPuts, Page, Placement,
+    Range, ReadMode, ReadScope, Snapshot, Values, WeakLock, stored_range,
 };
 use trandb_sql::value::Value;
 use trandb_sql::{Result, SqlError};
@@ -261,7 +261,7 @@ impl PageSource for Pages<'_> {
         ready(Ok(self.reader.page(&range, if is_scan { usize::MAX } else { range.limit }).into()))
     }
 
-    fn get_all(&mut self, keyspace: Arc<str>, keys: Vec<Bytes>) -> BoxFuture<'_, Result<Loaded>> {
+    fn get_all(&mut self, keyspace: KeyspaceName, keys: Vec<Bytes>) -> BoxFuture<'_, Result<Loaded>> {
         let values =
             now(self.reader.transaction().read(&keyspace, &keys, ReadMode::Snapshot)).map_err(translated);
         ready(
@@ -287,7 +287,7 @@ impl SnapshotReader for Reader {
 
     fn get_all<'a>(&'a mut self, keyspace: &'a str, keys: &'a [Bytes]) -> BoxFuture<'a, Result<Values>> {
         self.timestamp();
-        ready(now(self.transaction().read(keyspace, keys, ReadMode::Snapshot)).map_err(translated))
+        ready(now(self.transaction().read(&keyspace.into(), keys, ReadMode::Snapshot)).map_err(translated))
     }
 
     fn scan(&mut self, range: Range, is_reverse: bool) -> BoxFuture<'_, Result<Page>> {

@@ -8,7 +8,7 @@ use trandb_api::txn::{BeginOptions, Transaction};
 use trandb_cluster::access::SignedIn;
 use trandb_cluster::ingest::SortedBatch;
 use trandb_cluster::txn::{TxnRequest, TxnResponse};
-use trandb_cluster::wire::{KeyOp, KeyResult, PackedPage, Page, ScanRequest, Versioned};
+use trandb_cluster::wire::{KeyOp, KeyResult, PackedEntries, Page, ScanRequest, Versioned};
 use trandb_cluster::{EncodedKey, Error, KeyspaceId, Timestamp, TxnId};
 
 /// The outcome of an operation.
@@ -64,7 +64,7 @@ pub trait KeyValue {
     fn scan(&self, scan: ScanRequest, context: RequestContext) -> BoxFuture<'static, Result<Page, Error>>;
 
     /// Reads a page of one partition at a snapshot, if this node can do that at once.
-    fn scan_packed(&self, scan: &ScanRequest, context: RequestContext) -> Option<PackedPage>;
+    fn scan_packed(&self, scan: &ScanRequest, context: RequestContext) -> Option<PackedEntries>;
 
     /// Begins, continues or ends a transaction.
     fn txn(

@@ -32,6 +32,7 @@ use trandb_cluster::reshape::is_moved;
 use trandb_cluster::txn::{
     KeyLock, KeyLockRequest, LOCK_SILENCE_MS_MAX, LockMode, LockReply, LockSpans, WhenBusy,
 };
+use trandb_cluster::txn::{KeyOutcome, LockedValue};
 use trandb_cluster::{EncodedKey, Error, ErrorCode, NodeId, PartitionId, Timestamp, TxnId};
 use trandb_runtime::telemetry::LockWait;
 
@@ -165,7 +166,7 @@ impl Locks<'_> {
     }
 
     /// The usual case: this node leads the one partition of the keys, and none is busy.
-    pub(super) fn lock_local(self, txn: TxnId, floor: Timestamp, keys: &[KeyLock]) -> Option<LockReply> {
+    fn lock_local(self, txn: TxnId, floor: Timestamp, keys: &[KeyLock]) -> Option<LockReply> {
         let partition = self.kv.common_partition(keys.iter().map(|lock| &lock.key))?;
         self.note_request(txn, partition);
         // The replica serves others between two parts.
@@ -180,7 +181,30 @@ impl Locks<'_> {
                 false => reply.keys.append(&mut outcomes),
             }
         }
-        self.record_grants(txn, keys, &reply).is_ok().then_some(reply)
+        self.record_grants(txn, keys, &reply.keys, false).is_ok().then_some(reply)
+    }
+
+    /// The same for one key of a keyspace without compression, and without an allocation. It raises `floor` like any request.
+    pub(super) fn lock_free_key(
+        self,
+        txn: TxnId,
+        partition: PartitionId,
+        floor: Timestamp,
+        lock: &KeyLock,
+    ) -> Option<LockedValue> {
+        let context = self.context;
+        let outcome = context.replicas.with(partition, |replica| {
+            self.note_request(txn, partition);
+            let (now, lease) = (context.time.now(), context.granted_lease());
+            let floor = floor.max(context.time.granted.recent(now.as_millis() as u64).unwrap_or_default());
+            let outcome = replica.change_now(|core| {
+                let grant = core.begin_inline_grant(now, lease)?;
+                core.lock_key_inline((txn, grant), lock, floor, now)
+            });
+            outcome?.inspect(|_| replica.load().read(1, Some(&lock.key)))
+        })?;
+        self.record_grants(txn, from_ref(lock), from_ref(&outcome), false).ok()?;
+        outcome.found
     }
 
     /// Must precede a request for a lock, so that the leader's check finds the transaction.
@@ -261,7 +285,7 @@ impl Locks<'_> {
                 }
             })?;
             measure_waits(node, &reply);
-            match self.record_grants(txn, &request.keys, &reply) {
+            match self.record_grants(txn, &request.keys, &reply.keys, reply.has_timed_out) {
                 Err(error) if is_moved(&error) && Instant::now() < context.deadline => executor = None,
                 Err(error) => return Err(error),
                 // A late duplicate of an earlier request has taken this one's place as the waiter.
@@ -299,12 +323,18 @@ impl Locks<'_> {
     }
 
     /// See [`HeldLocks::granted`](trandb_cluster::txn::HeldLocks::granted).
-    fn record_grants(self, txn: TxnId, locks: &[KeyLock], reply: &LockReply) -> Result<(), Error> {
+    fn record_grants(
+        self,
+        txn: TxnId,
+        locks: &[KeyLock],
+        outcomes: &[KeyOutcome],
+        has_timed_out: bool,
+    ) -> Result<(), Error> {
         let mut locking = self.context.transactions.locking();
-        if !reply.has_timed_out {
+        if !has_timed_out {
             locking.waits.forget_blockers(txn);
         }
-        locks.iter().zip(&reply.keys).try_for_each(|(lock, outcome)| {
+        locks.iter().zip(outcomes).try_for_each(|(lock, outcome)| {
             let Some((partition, grant)) = outcome.grant else { return Ok(()) };
             if grant.is_early {
                 metrics::counter!("trandb_txn_early_locks_total").increment(1);

@@ -1,8 +1,8 @@
 //! Lock requests.
 
 use super::{Keep, LockMode, Values};
+use crate::KeyspaceName;
 use bytes::Bytes;
-use std::sync::Arc;
 use std::time::Duration;
 
 /// Which keys are locked, and in which mode.
@@ -37,7 +37,7 @@ pub enum LockRequest<'a> {
     /// All of these keys. Returns [`LockResult::Values`] or [`LockResult::TimedOut`].
     Keys {
         /// The keyspace.
-        keyspace: &'a Arc<str>,
+        keyspace: &'a KeyspaceName,
         /// The keys.
         keys: &'a [Bytes],
         /// The lock of each.
@@ -48,16 +48,16 @@ pub enum LockRequest<'a> {
     /// Keys of any keyspaces in this order, up to the first one that is busy. Returns [`LockResult::Values`].
     InOrder {
         /// The keys.
-        keys: &'a [(Arc<str>, Bytes, Lock)],
+        keys: &'a [(KeyspaceName, Bytes, Lock)],
         /// It also ends before the first key that its [`Lock`] does not want.
         ends_at_unwanted: bool,
     },
     /// Distinct keys of any keyspaces, up to the first one that is busy.
-    Together(&'a [(Arc<str>, Bytes, Lock)]),
+    Together(&'a [(KeyspaceName, Bytes, Lock)]),
     /// The first rows that are not busy. Returns [`LockResult::Busy`].
     FirstFree {
         /// The keyspace of the rows.
-        keyspace: &'a Arc<str>,
+        keyspace: &'a KeyspaceName,
         /// The candidates, in order.
         keys: &'a [Bytes],
         /// The strength of the locks.
@@ -68,7 +68,7 @@ pub enum LockRequest<'a> {
     /// The rows that the statement's snapshot shows and that pass a filter.
     Rows {
         /// The keyspace of the rows.
-        keyspace: &'a Arc<str>,
+        keyspace: &'a KeyspaceName,
         /// Their keys.
         keys: &'a [Bytes],
         /// The strength of the locks.
@@ -84,7 +84,7 @@ pub enum LockRequest<'a> {
 
 impl LockRequest<'_> {
     /// Whether one of its keyspaces meets a condition.
-    pub fn involves(&self, condition: impl Fn(&Arc<str>) -> bool) -> bool {
+    pub fn involves(&self, condition: impl Fn(&KeyspaceName) -> bool) -> bool {
         match self {
             Self::Together(keys) | Self::InOrder { keys, .. } => {
                 keys.iter().any(|(keyspace, ..)| condition(keyspace))

@@ -12,9 +12,9 @@ pub use id::TxnId;
 pub use lock::{Lock, LockRequest, LockResult};
 pub use modes::{Isolation, Keep, LockMode};
 pub use mutation::{Mutation, RecordHome};
-pub use read::{Page, Range, ReadMode, ScanKind, Values};
+pub use read::{LocalKeys, PackedEntries, Page, Range, ReadMode, ScanKind, Values, VisitValue};
 
-use crate::{Error, Immediate, Timestamp};
+use crate::{Error, KeyspaceName, Timestamp};
 use bytes::Bytes;
 use std::pin::Pin;
 use std::time::Duration;
@@ -55,8 +55,10 @@ pub enum Control {
     DoubleLimits,
 }
 
-/// An open transaction. Its coordinator runs on the caller's node, so operations are calls instead of messages. A read, a
-/// scan or a lock makes a future only if it has to wait.
+/// An open transaction. Its coordinator runs on the caller's node, so operations are calls instead of messages.
+///
+/// The `_local` operations make no future. They return none unless this node has the keys and nothing makes them wait, and after any error.
+/// The caller then runs the general form, which waits or reports the error.
 ///
 /// An operation is retried while a partition has no leader. Dropping the transaction aborts it, unless its commit has been requested.
 pub trait Transaction: Send + Sync {
@@ -69,27 +71,42 @@ pub trait Transaction: Send + Sync {
     /// The statement's snapshot. It is taken now if it is due.
     fn snapshot(&mut self) -> Pending<'_, Result<Timestamp, Error>>;
 
+    /// [`Self::read`] without a copy. It may give up after some of the values.
+    fn read_local(
+        &mut self,
+        keyspace: &KeyspaceName,
+        keys: LocalKeys<'_, '_>,
+        mode: ReadMode,
+        visit: VisitValue<'_>,
+    ) -> Option<()>;
+
+    /// [`Self::scan`] in ascending or descending order.
+    fn scan_local(&mut self, range: &Range, is_reverse: bool) -> Option<(PackedEntries, Timestamp)>;
+
+    /// Locks a key that is free, and returns its latest value.
+    fn lock_local(&mut self, keyspace: &KeyspaceName, key: &[u8], lock: Lock) -> Option<Option<Bytes>>;
+
     /// Reads keys, with the transaction's writes over them.
     fn read<'a>(
         &'a mut self,
-        keyspace: &'a str,
+        keyspace: &'a KeyspaceName,
         keys: &'a [Bytes],
         mode: ReadMode,
-    ) -> Immediate<'a, Result<Values, Error>>;
+    ) -> Pending<'a, Result<Values, Error>>;
 
     /// Reads the first page of a range, and returns the time of the read too.
     fn scan<'a>(
         &'a mut self,
         range: &'a Range,
         kind: ScanKind,
-    ) -> Immediate<'a, Result<(Page, Timestamp), Error>>;
+    ) -> Pending<'a, Result<(Page, Timestamp), Error>>;
 
     /// Locks keys. While it waits, so do its `siblings`, the other transactions of its session. A deadlock leaves the transaction open.
     fn lock<'a>(
         &'a mut self,
         request: LockRequest<'a>,
         siblings: &'a [TxnId],
-    ) -> Immediate<'a, Result<LockResult, Error>>;
+    ) -> Pending<'a, Result<LockResult, Error>>;
 
     /// While this is set, a lock at `READ COMMITTED` may come with the value of a commit that is still being replicated, its *predecessor*.
     /// Later reads wait for that commit, and this one fails without it. The caller must [await it](Self::await_predecessors) before it

@@ -1,14 +1,13 @@
 //! Writes.
 
-use crate::Lifetime;
+use crate::{KeyspaceName, Lifetime};
 use bytes::Bytes;
-use std::sync::Arc;
 
 /// The write of one key.
 #[derive(Debug, Clone)]
 pub struct Mutation {
     /// The keyspace.
-    pub keyspace: Arc<str>,
+    pub keyspace: KeyspaceName,
     /// The key.
     pub key: Bytes,
     /// The new value, or `None` to delete the key.
@@ -25,7 +24,7 @@ pub struct Mutation {
 #[derive(Debug, Clone)]
 pub struct RecordHome {
     /// The keyspace of the mutation's key.
-    pub keyspace: Arc<str>,
+    pub keyspace: KeyspaceName,
     /// The records of a transaction have ascending numbers, from zero.
     pub number: u64,
     /// It describes another write, which has been checked against the limits and quotas.
@@ -35,7 +34,7 @@ pub struct RecordHome {
 impl Mutation {
     /// A write of an ordinary key.
     #[inline]
-    pub fn new(keyspace: Arc<str>, key: Bytes, value: Option<Bytes>, is_new: bool) -> Self {
+    pub fn new(keyspace: KeyspaceName, key: Bytes, value: Option<Bytes>, is_new: bool) -> Self {
         Self { keyspace, key, value, is_new, lifetime: None, record: None }
     }
 

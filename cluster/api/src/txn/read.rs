@@ -1,8 +1,8 @@
 //! The arguments and results of reads.
 
+use crate::KeyspaceName;
 use bytes::Bytes;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 
 /// The value of each of several keys, if it exists.
 pub type Values = Vec<Option<Bytes>>;
@@ -32,7 +32,7 @@ impl ReadMode {
 #[derive(Debug, Clone)]
 pub struct Range {
     /// The keyspace.
-    pub keyspace: Arc<str>,
+    pub keyspace: KeyspaceName,
     /// The inclusive start.
     pub start: Bytes,
     /// The exclusive end. `None` reads to the last key.
@@ -79,3 +79,56 @@ impl Page {
         }
     }
 }
+
+/// A page of one partition in one allocation, for a reader on the same node.
+#[derive(Debug, Default)]
+pub struct PackedEntries {
+    /// Each key, without its keyspace, followed by its value.
+    pub bytes: Vec<u8>,
+    /// For each entry, where its key ends and where its value ends.
+    pub ends: Vec<[usize; 2]>,
+    /// There may be more keys after the last one.
+    pub more: bool,
+}
+
+impl PackedEntries {
+    /// Adds an entry.
+    #[inline]
+    pub fn push(&mut self, key: &[u8], value: &[u8]) {
+        self.bytes.reserve(key.len() + value.len());
+        self.bytes.extend_from_slice(key);
+        let key_end = self.bytes.len();
+        self.bytes.extend_from_slice(value);
+        self.ends.push([key_end, self.bytes.len()]);
+    }
+
+    /// Its keys and values.
+    #[inline]
+    pub fn iter(&self) -> impl DoubleEndedIterator<Item = (&[u8], &[u8])> + ExactSizeIterator + Clone {
+        self.ends.iter().enumerate().map(|(position, &[key_end, end])| {
+            let start = position.checked_sub(1).map_or(0, |previous| self.ends[previous][1]);
+            (&self.bytes[start..key_end], &self.bytes[key_end..end])
+        })
+    }
+
+    /// See [`Page::next`].
+    pub fn next(&self, is_reverse: bool) -> Option<Bytes> {
+        let (last, _) = self.more.then(|| self.iter().next_back())??;
+        Some([last, if is_reverse { &[] } else { &[0] }].concat().into())
+    }
+
+    /// The same entries, which share the allocation.
+    pub fn into_page(self, is_reverse: bool) -> Page {
+        let (next, mut rest, mut start) = (self.next(is_reverse), Bytes::from(self.bytes), 0);
+        let entry = |&[key_end, end]: &[usize; 2]| {
+            (rest.split_to(key_end - std::mem::replace(&mut start, end)), rest.split_to(end - key_end))
+        };
+        Page { entries: self.ends.iter().map(entry).collect(), next }
+    }
+}
+
+/// Keys that a local read borrows.
+pub type LocalKeys<'a, 'k> = &'a mut dyn ExactSizeIterator<Item = &'k [u8]>;
+
+/// Receives the value of each key of a local read, in order. It runs while the replica is borrowed, so it must be quick.
+pub type VisitValue<'a> = &'a mut dyn FnMut(Option<&[u8]>);

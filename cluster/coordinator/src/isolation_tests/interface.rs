@@ -1,13 +1,14 @@
 //! Runs an operation through the interface of SQL instead of the native protocol, and gives the result in the form that the judge knows.
+//! Like SQL, it first tries the local form of an operation.
 
 use super::operations::{KEYS, Op, Outcome};
 use crate::Storage;
 use crate::memory::MemoryCluster;
-use crate::sql;
+use crate::{local, sql};
 use bytes::Bytes;
 use futures_util::FutureExt;
-use std::sync::Arc;
 use std::time::Duration;
+use trandb_api::KeyspaceName;
 use trandb_api::txn::{CommitCondition, Lock, LockRequest, LockResult, Mutation, Range, ReadMode, ScanKind};
 use trandb_cluster::Error;
 use trandb_cluster::command::Condition;
@@ -37,13 +38,30 @@ struct Driver<'a> {
 
 impl Driver<'_> {
     async fn read(self, keys: &[usize], mode: ReadMode) -> Result<Outcome, Error> {
-        sql::read(self.memory, self.core, (KEYSPACE, &keys_of(keys)), mode).await.map(Outcome::Values)
+        let (keyspace, keys, mut values) = (&KEYSPACE.into(), &keys_of(keys), Vec::new());
+        let mut copy = |value: Option<&[u8]>| values.push(value.map(Bytes::copy_from_slice));
+        match local::read(
+            self.memory,
+            self.core,
+            (keyspace, &mut keys.iter().map(|key| &key[..])),
+            mode,
+            &mut copy,
+        ) {
+            Some(()) => Ok(Outcome::Values(values)),
+            None => sql::read(self.memory, self.core, (keyspace, keys), mode).await.map(Outcome::Values),
+        }
     }
 
     async fn scan(self, mode: ReadMode, kind: ScanKind) -> Result<Outcome, Error> {
         let adds_condition = mode == ReadMode::Checked && self.variant.is_multiple_of(2);
         let range = [all_keys(if adds_condition { ReadMode::Current } else { mode })];
-        let (page, at) = sql::scan(self.memory, self.core, &range[0], kind).await?;
+        let is_reverse = kind == ScanKind::Reverse;
+        let local =
+            (kind != ScanKind::Written).then(|| local::scan(self.memory, self.core, &range[0], is_reverse));
+        let (page, at) = match local.flatten() {
+            Some((page, at)) => (page.into_page(is_reverse), at),
+            None => sql::scan(self.memory, self.core, &range[0], kind).await?,
+        };
         if adds_condition {
             sql::require(self.memory, self.core, CommitCondition::Unchanged { ranges: &range, at }).await?;
         }
@@ -54,7 +72,7 @@ impl Driver<'_> {
 
     /// Like a statement, it asks for a lock again after locking ahead.
     async fn lock(self, keys: &[usize], lock: Lock) -> Result<Outcome, Error> {
-        let (keyspace, keys, wait) = (&Arc::<str>::from(KEYSPACE), &keys_of(keys), Duration::ZERO);
+        let (keyspace, keys, wait) = (&KeyspaceName::from(KEYSPACE), &keys_of(keys), Duration::ZERO);
         let pair = [keys[0].clone(), "other".into()].map(|key| (keyspace.clone(), key, lock));
         let ahead = match (self.variant % VARIANTS, lock) {
             (1, _) => Some(LockRequest::Together(&pair)),
@@ -66,6 +84,11 @@ impl Driver<'_> {
         };
         if let Some(ahead) = ahead {
             sql::lock(self.memory, self.core, ahead).await?;
+        }
+        if let [key] = &keys[..]
+            && let Some(value) = local::lock(self.memory, self.core, (keyspace, key), lock)
+        {
+            return Ok(Outcome::Values(vec![value]));
         }
         let request = match self.variant % VARIANTS {
             4 => LockRequest::InOrder { keys: &pair[..1], ends_at_unwanted: false },

@@ -49,7 +49,7 @@ impl Session {
     }
 
     fn get(&mut self, keys: &[Bytes], mode: ReadMode) -> Values {
-        now(sql::read(&mut self.memory, &mut self.core, ("default", keys), mode))
+        now(sql::read(&mut self.memory, &mut self.core, (&"default".into(), keys), mode))
     }
 
     fn request(&mut self, request: LockRequest<'_>) -> LockResult {

@@ -4,11 +4,13 @@
 
 mod transaction;
 
-use crate::local::LocalStorage;
+use crate::local::{LocalStorage, Route};
 use crate::{KeyRange, Storage};
 use bytes::Bytes;
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex, MutexGuard};
+use trandb_api::KeyspaceName;
+use trandb_api::txn::VisitValue;
 use trandb_cluster::command::{Applied, Command};
 use trandb_cluster::keyspace::{KeyKind, Placement};
 use trandb_cluster::partition::PartitionState;
@@ -18,7 +20,7 @@ use trandb_cluster::txn::{
     Bounds, Commit, Coordinator, Grant, Isolation, KeyLock, KeyLockRequest, KeyOutcome, LockMode, LockReply,
     LockedValue, SeenRows, SpillPage, SpillRead, TxnEntry, TxnStep, WhenBusy,
 };
-use trandb_cluster::wire::{Entry, KeyOp, PackedPage, Page, RangeScan, Versioned};
+use trandb_cluster::wire::{Entry, KeyOp, PackedEntries, Page, RangeScan, Versioned};
 use trandb_cluster::{EncodedKey, Error, KeyspaceId, NodeId, PartitionId, Timestamp, TxnId};
 
 /// See the [module](self). Clones share the data.
@@ -71,7 +73,7 @@ impl State {
         if let Some(hook) = &self.on_access
             && let Some((name, _)) = self.keyspaces.iter().find(|(_, id)| **id == key.keyspace())
         {
-            hook(access, name, &key.user_key());
+            hook(access, name, key.user_bytes());
         }
     }
 
@@ -305,37 +307,43 @@ impl Storage for MemoryCluster {
 }
 
 impl LocalStorage for MemoryCluster {
-    /// Refuses every third operation, so that tests run both forms of each.
-    fn admitted_keyspace(&mut self, name: &str, _: bool) -> Option<KeyspaceId> {
+    /// Refuses three operations in seven, so that tests run both forms of each.
+    fn admitted_route(&mut self, name: &KeyspaceName, _: bool) -> Option<Route> {
         let state = &mut *self.state();
         state.attempts += 1;
-        state.keyspaces.get(name).copied().filter(|_| !state.attempts.is_multiple_of(3))
+        Some((*state.keyspaces.get(&**name).filter(|_| state.attempts % 7 >= 3)?, None))
     }
 
     fn local_timestamp(&mut self) -> Option<Timestamp> {
         Some(self.tick())
     }
 
-    fn read_local(&mut self, gets: &[KeyOp], mut visit: impl FnMut(Option<Versioned>)) -> Option<()> {
+    fn read_local(&mut self, _: Option<PartitionId>, gets: &[KeyOp], visit: VisitValue<'_>) -> Option<()> {
         let state = self.state();
         for get in gets {
             let KeyOp::Get { key, at } = get else { return None };
             state.report(Access::Get, key);
-            visit(state.get(key, at.unwrap_or(state.now)));
+            visit(state.get(key, at.unwrap_or(state.now)).as_ref().map(|found| &found.value[..]));
         }
         Some(())
     }
 
-    fn scan_local(&mut self, scan: &RangeScan) -> Option<PackedPage> {
+    fn scan_local(&mut self, _: Option<PartitionId>, scan: &RangeScan) -> Option<PackedEntries> {
         let RangeScan { start, end, at, limit, is_reverse, .. } = scan.clone();
         let range = KeyRange { start, end: end?, at: None, partition: None, is_reverse };
         let page = self.state().scan(&range, limit as usize, Some(at), false);
-        let mut packed = PackedPage { more: page.cursor.is_some(), ..PackedPage::default() };
+        let mut packed = PackedEntries { more: page.cursor.is_some(), ..PackedEntries::default() };
         page.entries.iter().for_each(|entry| packed.push(&entry.key, &entry.value));
         Some(packed)
     }
 
-    fn lock_local(&mut self, txn: TxnId, floor: Timestamp, lock: &KeyLock) -> Option<LockedValue> {
+    fn lock_local(
+        &mut self,
+        _: Option<PartitionId>,
+        txn: TxnId,
+        floor: Timestamp,
+        lock: &KeyLock,
+    ) -> Option<LockedValue> {
         let (keys, when_busy) = (vec![lock.clone()], WhenBusy::Stop);
         self.state().lock(KeyLockRequest { txn, floor, keys, when_busy, condition: None }).keys.pop()?.found
     }

@@ -4,10 +4,11 @@ use super::MemoryCluster;
 use crate::{local, sql};
 use bytes::Bytes;
 use std::time::Duration;
-use trandb_api::Immediate;
+use trandb_api::KeyspaceName;
 use trandb_api::txn::{
-    BeginOptions, CommitCondition, CommitOptions, Control, LockMode, LockRequest, LockResult, Mutation, Page,
-    Pending, Range, ReadMode, ScanKind, Transaction, Values,
+    BeginOptions, CommitCondition, CommitOptions, Control, LocalKeys, Lock, LockMode, LockRequest,
+    LockResult, Mutation, PackedEntries, Page, Pending, Range, ReadMode, ScanKind, Transaction, Values,
+    VisitValue,
 };
 use trandb_cluster::txn::Coordinator;
 use trandb_cluster::{Error, Timestamp, TxnId};
@@ -43,43 +44,47 @@ impl Transaction for MemoryTransaction {
         Box::pin(sql::snapshot(&mut self.cluster, &mut self.core))
     }
 
+    fn read_local(
+        &mut self,
+        keyspace: &KeyspaceName,
+        keys: LocalKeys<'_, '_>,
+        mode: ReadMode,
+        visit: VisitValue<'_>,
+    ) -> Option<()> {
+        local::read(&mut self.cluster, &mut self.core, (keyspace, keys), mode, visit)
+    }
+
+    fn scan_local(&mut self, range: &Range, is_reverse: bool) -> Option<(PackedEntries, Timestamp)> {
+        local::scan(&mut self.cluster, &mut self.core, range, is_reverse)
+    }
+
+    fn lock_local(&mut self, keyspace: &KeyspaceName, key: &[u8], lock: Lock) -> Option<Option<Bytes>> {
+        local::lock(&mut self.cluster, &mut self.core, (keyspace, key), lock)
+    }
+
     fn read<'a>(
         &'a mut self,
-        keyspace: &'a str,
+        keyspace: &'a KeyspaceName,
         keys: &'a [Bytes],
         mode: ReadMode,
-    ) -> Immediate<'a, Result<Values, Error>> {
-        match local::read(&mut self.cluster, &mut self.core, (keyspace, keys), mode) {
-            Some(result) => Immediate::Ready(Some(Ok(result))),
-            None => Immediate::Waiting(Box::pin(sql::read(
-                &mut self.cluster,
-                &mut self.core,
-                (keyspace, keys),
-                mode,
-            ))),
-        }
+    ) -> Pending<'a, Result<Values, Error>> {
+        Box::pin(sql::read(&mut self.cluster, &mut self.core, (keyspace, keys), mode))
     }
 
     fn scan<'a>(
         &'a mut self,
         range: &'a Range,
         kind: ScanKind,
-    ) -> Immediate<'a, Result<(Page, Timestamp), Error>> {
-        match local::scan(&mut self.cluster, &mut self.core, range, kind) {
-            Some(result) => Immediate::Ready(Some(Ok(result))),
-            None => Immediate::Waiting(Box::pin(sql::scan(&mut self.cluster, &mut self.core, range, kind))),
-        }
+    ) -> Pending<'a, Result<(Page, Timestamp), Error>> {
+        Box::pin(sql::scan(&mut self.cluster, &mut self.core, range, kind))
     }
 
     fn lock<'a>(
         &'a mut self,
         request: LockRequest<'a>,
         _: &'a [TxnId],
-    ) -> Immediate<'a, Result<LockResult, Error>> {
-        match local::lock(&mut self.cluster, &mut self.core, request) {
-            Some(result) => Immediate::Ready(Some(Ok(result))),
-            None => Immediate::Waiting(Box::pin(sql::lock(&mut self.cluster, &mut self.core, request))),
-        }
+    ) -> Pending<'a, Result<LockResult, Error>> {
+        Box::pin(sql::lock(&mut self.cluster, &mut self.core, request))
     }
 
     fn set_pipelined(&mut self, is_pipelined: bool) {

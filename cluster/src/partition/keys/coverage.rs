@@ -95,8 +95,8 @@ impl Keys {
     }
 
     /// The place of a key that is in memory, or as an error the coverage of the leaf where it belongs.
-    pub(in crate::partition) fn find_resident(&self, key: &[u8]) -> Result<Place, Coverage> {
-        self.look_up(key).map_err(|leaf| self.leaves[leaf].coverage)
+    pub(in crate::partition) fn resident(&self, found: super::Found) -> Result<Place, Coverage> {
+        found.map_err(|leaf| self.leaves[leaf].coverage)
     }
 
     /// Marks a key as recently used.
@@ -169,7 +169,8 @@ impl Keys {
         start: &'b [u8],
         end: &'b [u8],
     ) -> impl DoubleEndedIterator<Item = LeafPart<'a, 'b>> {
-        let (first, last) = (self.place(start), self.place(end));
+        let first = self.place(start);
+        let last = self.place_from(first, end);
         self.leaves_between(first, last, end).map(move |number| {
             let Leaf { from, chains, coverage, used, .. } = &*self.leaves[number];
             let (start, low) = if number == first.leaf { (start, first.nth) } else { (&**from, 0) };

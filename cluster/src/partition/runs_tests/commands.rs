@@ -127,7 +127,7 @@ impl Commands {
         let mut keys = dice.several(12, |dice| dice.key_in(keyspace).user_key().to_vec());
         if dice.below(4) > 0 {
             let (base, count) =
-                ([&first.user_key()[..], &[1 + dice.below(20) as u8]].concat(), dice.below(12) as u8);
+                ([first.user_bytes(), &[1 + dice.below(20) as u8]].concat(), dice.below(12) as u8);
             keys = (0..=count).map(|number| [&base[..], &[number]].concat()).collect();
         }
         if keys.is_empty() || dice.below(4) == 0 {

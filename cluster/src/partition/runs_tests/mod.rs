@@ -19,6 +19,7 @@ use proptest::prelude::*;
 use replica::{Pending, Subject};
 
 /// A read that waits for a load, with the answer that the model gave when it began.
+#[allow(clippy::large_enum_variant, reason = "few reads wait at a time")]
 enum Read {
     Get(Timestamp, Option<Versioned>),
     Scan(DiskScan, RangeScan, RangePage),

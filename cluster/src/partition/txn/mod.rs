@@ -132,6 +132,12 @@ impl Holdings {
         self.held.is_empty()
     }
 
+    /// Whether no key has a [writer](Self::writer).
+    #[inline]
+    pub(super) fn has_no_intents(&self) -> bool {
+        self.held.is_empty() && self.intents.is_empty()
+    }
+
     /// Whether a transaction has prepared reads or writes here, and not only a lease.
     pub(super) fn has_parts(&self, txn: TxnId) -> bool {
         self.held.get(&txn).is_some_and(|held| !held.parts.is_empty()) || self.stages.contains(txn)
@@ -243,7 +249,11 @@ impl Holdings {
     }
 
     /// The transaction other than `own` that has an intent on the key.
+    #[inline]
     pub(super) fn writer(&self, key: &EncodedKey, own: Option<TxnId>) -> Option<TxnId> {
+        if self.has_no_intents() {
+            return None;
+        }
         let of_key = self.intents.get(key).map(|&(txn, _)| txn).filter(|&txn| Some(txn) != own);
         of_key.or_else(|| self.stages.user(key, Use::Writes, own))
     }

@@ -15,7 +15,7 @@ use crate::timestamp::Timestamp;
 const TAG: u8 = b'm';
 
 pub(in crate::partition) fn mark_of(key: &EncodedKey) -> EncodedKey {
-    EncodedKey::from_parts(KeyspaceId::INTERNAL, &[&[TAG], &key.as_bytes()[..]].concat())
+    EncodedKey::from_parts(KeyspaceId::INTERNAL, &[&[TAG], key.as_bytes()].concat())
 }
 
 pub(in crate::partition) fn is_mark(encoded: &[u8]) -> bool {

@@ -75,7 +75,7 @@ fn decode(part: &[u8]) -> Effects {
 }
 
 fn part_key(txn: TxnId, part: u32) -> EncodedKey {
-    EncodedKey::copied(&[&name(TAG, txn).as_bytes()[..], &part.to_be_bytes()].concat())
+    EncodedKey::copied(&[name(TAG, txn).as_bytes(), &part.to_be_bytes()].concat())
 }
 
 /// The transaction and the number of a part, if this is the key of one.

@@ -11,6 +11,7 @@ use crate::ids::PartitionId;
 use crate::key::EncodedKey;
 use crate::limits::{TXN_LEASE_MS, TXN_STAGED_LEASE_MS};
 use crate::mvcc::VersionView;
+use crate::partition::keys::{AllFound, Found};
 use crate::reshape::Stage;
 use crate::timestamp::Timestamp;
 use crate::txn::{
@@ -143,7 +144,8 @@ impl PartitionState {
         result: Option<Bytes>,
         now: Timestamp,
     ) -> TxnApplied {
-        if let Err(conflict) = self.check(txn, &effects, now) {
+        let written = self.look_up_writes(&effects);
+        if let Err(conflict) = self.check(txn, (&effects, &written), now) {
             return TxnApplied::Refused(conflict);
         }
         if !participants.is_empty() {
@@ -153,7 +155,7 @@ impl PartitionState {
         self.keep_outcome(txn, &outcome, now);
         self.resolve(txn, Some(now));
         self.close(closed(&effects.ranges));
-        self.install_all(effects, now);
+        self.install_at_places(effects, &written, now);
         TxnApplied::Committed(now)
     }
 
@@ -168,7 +170,7 @@ impl PartitionState {
             if is_staged && !self.holdings.stages.accepts(txn, part, &effects) {
                 return TxnApplied::Refused(Conflict::TooOld);
             }
-            let end = match self.check(txn, &effects, now) {
+            let end = match self.check(txn, (&effects, &self.look_up_writes(&effects)), now) {
                 Ok(end) => end,
                 Err(conflict) => return TxnApplied::Refused(conflict),
             };
@@ -203,11 +205,20 @@ impl PartitionState {
         }
     }
 
+    /// The one search for each written key, whose result serves its validation and its installation.
+    fn look_up_writes(&self, effects: &Effects) -> AllFound {
+        self.keys.look_up_all(effects.writes.iter().map(|write| write.key.as_bytes()))
+    }
+
     /// Validates that no key read or written has changed or is held by a conflicting transaction. Returns the
     /// earliest expiry among the values that must still exist at the commit.
-    fn check(&self, txn: TxnId, effects: &Effects, now: Timestamp) -> Result<Option<Timestamp>, Conflict> {
-        self.prefetch(effects.writes.iter().map(|write| &write.key));
-        let before = self.check_versions(txn, effects, now)?;
+    fn check(
+        &self,
+        txn: TxnId,
+        (effects, written): (&Effects, &[Found]),
+        now: Timestamp,
+    ) -> Result<Option<Timestamp>, Conflict> {
+        let before = self.check_versions(txn, (effects, written), now)?;
         match effects.reads.iter().find(|read| !self.matches_checksum(read)) {
             Some(read) => Err(Conflict::Predecessor { key: read.key.clone() }),
             None => Ok(before),
@@ -228,7 +239,7 @@ impl PartitionState {
         self.is_serving()
             && !self.holds(txn)
             && self.outcome(txn).is_none()
-            && self.check_versions(txn, effects, now) == Ok(None)
+            && self.check_versions(txn, (effects, &self.look_up_writes(effects)), now) == Ok(None)
     }
 
     /// A write after `since` to a key, or to one of the first keys of a range. Evicted keys are not examined.
@@ -252,7 +263,7 @@ impl PartitionState {
     fn check_versions(
         &self,
         txn: TxnId,
-        effects: &Effects,
+        (effects, written): (&Effects, &[Found]),
         now: Timestamp,
     ) -> Result<Option<Timestamp>, Conflict> {
         let may_be_aborted =
@@ -274,9 +285,9 @@ impl PartitionState {
                 }
             }
         };
-        let mut unchanged = |key: &EncodedKey, since: Timestamp| {
-            if let Some(chain) = self.keys.get(key.as_bytes()) {
-                is_as_read(key.as_bytes(), chain.newest(), since)?;
+        let mut unchanged = |key: &EncodedKey, found: Found, since: Timestamp| {
+            if let Ok(place) = found {
+                is_as_read(key.as_bytes(), self.keys.at(place).newest(), since)?;
             }
             known(since)
         };
@@ -288,8 +299,8 @@ impl PartitionState {
         if keys.chain(effects.reads.iter().map(|read| &read.key)).any(|key| self.is_dropped(key)) {
             return Err(Conflict::Dropped);
         }
-        for write in &effects.writes {
-            unchanged(&write.key, write.since)?;
+        for (write, found) in effects.writes.iter().zip(written) {
+            unchanged(&write.key, *found, write.since)?;
             blocked(&write.key, self.holdings.writer(&write.key, Some(txn)), true)?;
             blocked(&write.key, self.holdings.reader(&write.key, Some(txn)), false)?;
             if write.removes() {
@@ -306,7 +317,7 @@ impl PartitionState {
             } else if read.only_exists {
                 needed_until = [needed_until, self.check_exists(txn, read, now)?].into_iter().flatten().min();
             } else {
-                unchanged(&read.key, read.since)?;
+                unchanged(&read.key, self.keys.look_up(read.key.as_bytes()), read.since)?;
                 blocked(&read.key, self.holdings.writer(&read.key, Some(txn)), true)?;
             }
         }
@@ -419,11 +430,16 @@ impl PartitionState {
     /// The keys cannot have been written since they were validated. If one has a newer version anyway, the
     /// part was prepared a second time, by a late message or by another run of the same transaction.
     fn install_all(&mut self, effects: Effects, at: Timestamp) {
+        let written = self.look_up_writes(&effects);
+        self.install_at_places(effects, &written, at);
+    }
+
+    fn install_at_places(&mut self, effects: Effects, written: &[Found], at: Timestamp) {
         for read in effects.reads.iter().filter(|read| read.reference == Some(Reference::Added)) {
             self.mark_referred_to(&read.key, at);
         }
-        for TxnPut { key, value, lifetime, .. } in effects.writes {
-            let place = self.keys.find(key.as_bytes());
+        for (TxnPut { key, value, lifetime, .. }, found) in effects.writes.into_iter().zip(written) {
+            let place = self.keys.find_again(key.as_bytes(), *found);
             let has_newer = place.is_ok_and(|place| self.keys.at(place).newest().timestamp >= at);
             if !has_newer && !self.is_dropped(&key) {
                 let ends = lifetime.and_then(|lifetime| lifetime.end(at));
@@ -507,6 +523,7 @@ impl PartitionState {
     /// The undecided transactions that have intents in a scan's range, each once.
     pub fn intents_of(&self, scan: &RangeScan) -> Vec<Blocker> {
         let end = match &scan.end {
+            _ if self.holdings.has_no_intents() => return Vec::new(),
             Some(end) if *end <= scan.start => return Vec::new(),
             Some(end) => Bound::Excluded(end),
             None => Bound::Unbounded,

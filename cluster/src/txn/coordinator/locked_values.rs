@@ -81,6 +81,11 @@ impl Coordinator {
         }
     }
 
+    /// Replaces [`Self::remember_locked`] for a value that is as quickly read again.
+    pub fn forget_locked_value(&mut self, key: &EncodedKey) {
+        self.known.forget(key);
+    }
+
     /// Forgets all locked values. It replaces [`Self::remember_locked`] for a request with more keys than are remembered.
     pub fn forget_locked(&mut self) {
         self.known.forget_locked();

@@ -5,15 +5,27 @@ use crate::error::Error;
 use crate::fault::{Planted, is_planted};
 use crate::key::EncodedKey;
 use crate::timestamp::Timestamp;
-use crate::txn::{Conflict, Keep, LockMode};
+use crate::txn::{Conflict, Keep, KeyLock, LockMode};
 
 impl Coordinator {
-    /// Records a lock request before it is sent, so that a rollback to a savepoint releases the lock even if the response is lost.
+    /// Prepares the request for a lock. It is recorded at once, so that a rollback to a savepoint releases the lock even if the response is lost.
     ///
     /// # Errors
     /// See [`Self::record_read`].
-    pub fn record_lock_request(&mut self, key: &EncodedKey) -> Result<(), Error> {
-        if self.savepoints.is_empty() { Ok(()) } else { self.check_mut(key).map(drop) }
+    pub fn request_lock(
+        &mut self,
+        key: EncodedKey,
+        (mode, keep): (LockMode, Keep),
+        may_be_early: bool,
+    ) -> Result<KeyLock, Error> {
+        if !self.savepoints.is_empty() {
+            self.check_mut(&key)?;
+        }
+        // The leader does not know the transaction's writes.
+        let (check, is_written) = (self.check_of(&key), self.own(&key).is_some());
+        let keep = if is_written { Keep::All } else { keep };
+        let accepts_pending = may_be_early && !is_written && self.accepts_pending(&check, mode, keep);
+        Ok(KeyLock { keep, accepts_pending, ..KeyLock::new(key, mode, check.lock) })
     }
 
     /// Records a lock and the read of the newest version at `at`. Writers without a lock do not wait, so the commit validates the key.
@@ -26,7 +38,8 @@ impl Coordinator {
         let keeps_snapshot =
             !self.is_read_committed() && self.own(key).is_some() && !is_planted(Planted::LockWeakensChecks);
         let observes_existence = self.checks_reads() && self.own(key).is_none();
-        let has_checksum = self.check_of(key).checksum.is_some();
+        let has_spilled_checksum =
+            self.spilled.as_ref().is_some_and(|spilled| spilled.check(key).checksum.is_some());
         let check = self.check_mut(key)?;
         check.lock = check.lock.max(Some(mode));
         if mode == LockMode::KeyShare {
@@ -34,7 +47,7 @@ impl Coordinator {
             check.existed = check.existed.or(observes_existence.then_some(at));
             return Ok(());
         }
-        if has_checksum {
+        if has_spilled_checksum || check.checksum.is_some() {
             return Ok(());
         }
         check.observe(at);

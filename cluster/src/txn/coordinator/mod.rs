@@ -108,7 +108,7 @@ pub struct Coordinator {
     known: LockedValues,
     /// Its last lock request timed out, so it may still have a place in a queue.
     pub is_waiting: bool,
-    /// Its lock requests may return pending values. See [`Self::accepts_pending`].
+    /// Its lock requests may return pending values.
     pub is_pipelined: bool,
     /// The pending values that it has received, as long as their commits are not known to have succeeded.
     pending: Vec<(EncodedKey, Bytes)>,
@@ -293,6 +293,7 @@ impl Coordinator {
     }
 
     /// The transaction's own write of a key, if there is one. `Some(None)` is a delete. A spilled key must be [loaded](Self::load_of).
+    #[inline]
     pub fn own(&self, key: &EncodedKey) -> Option<&Option<Bytes>> {
         self.writes.get(key).or_else(|| self.spilled.as_ref()?.own(key))
     }
@@ -326,10 +327,10 @@ impl Coordinator {
 
     fn check_mut(&mut self, key: &EncodedKey) -> Result<&mut Check, Error> {
         self.save(key)?;
-        if !self.checks.contains_key(key) {
+        self.checks.get_or_try_insert(key, || {
             self.read_bytes = added(self.read_bytes, check_bytes(key), self.bounds)?;
-        }
-        Ok(self.checks.get_or_default(key))
+            Ok(Check::default())
+        })
     }
 
     fn uncheck(&mut self, key: &EncodedKey) -> Option<Check> {

@@ -12,18 +12,15 @@ use crate::txn::{Isolation, Keep, KeyLock, LockMode, LockedValue};
 const PENDING_VALUES_MAX: usize = 16;
 
 impl Coordinator {
-    /// Whether the lock of a key may come with a pending value. At other isolation levels, or after an earlier observation of the key,
+    /// Whether the lock of an unwritten key may come with a pending value. At other isolation levels, or after an earlier observation of the key,
     /// that value would be a conflict.
-    pub fn accepts_pending(&self, key: &EncodedKey, mode: LockMode, keep: Keep) -> bool {
-        let is_unobserved = |check: Check| {
-            !check.holds_value() && check.read.or(check.since).or(check.unreferenced).is_none()
-        };
+    pub(super) fn accepts_pending(&self, check: &Check, mode: LockMode, keep: Keep) -> bool {
         self.is_pipelined
             && self.isolation == Isolation::Statements
             && mode >= LockMode::Update
             && keep != Keep::Absent
-            && self.own(key).is_none()
-            && is_unobserved(self.check_of(key))
+            && !check.holds_value()
+            && check.read.or(check.since).or(check.unreferenced).is_none()
     }
 
     /// The number of further pending values that it can take.

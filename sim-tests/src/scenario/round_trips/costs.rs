@@ -17,7 +17,7 @@ use trandb_client::Client;
 /// The scenario.
 pub(in crate::scenario) const SCENARIO: Scenario = Scenario {
     name: "costs",
-    about: "the allocations and messages of a select, TPC-B, a put and a new session, checked against budgets",
+    about: "the allocations and messages of a select, TPC-B, a put, a new session and short statements, checked against budgets",
     plan: |seed| plan(seed, COLOCATED),
     script: |cluster, plan, board| -> Script { Box::pin(script(cluster, plan, board)) },
 };
@@ -56,11 +56,52 @@ type Cost = [f64; 2];
 
 /// Each operation, with its budgets through the leader and through a follower.
 const OPERATIONS: [(&str, Work, [Cost; 2]); 4] = [
-    ("select", Work::Sql(&[SELECT]), [[45.0, 0.5], [125.0, 2.5]]),
-    ("tpc-b", Work::Sql(&TPC_B), [[690.0, 4.5], [990.0, 13.5]]),
-    ("put", Work::Put, [[290.0, 4.5], [325.0, 6.5]]),
+    ("select", Work::Sql(&[SELECT]), [[45.0, 0.5], [114.0, 2.5]]),
+    ("tpc-b", Work::Sql(&TPC_B), [[555.0, 4.5], [825.0, 13.5]]),
+    ("put", Work::Put, [[265.0, 4.5], [318.0, 6.5]]),
     ("session", Work::Session, [[540.0, 0.5], [550.0, 0.5]]),
 ];
+
+/// The tables of [`STATEMENTS`].
+const STATEMENT_SCHEMA: &str = "
+    CREATE TABLE members (id int PRIMARY KEY, owner int NOT NULL, balance bigint NOT NULL CHECK (balance > -1000), mail text NOT NULL, note text);
+    CREATE UNIQUE INDEX ON members (mail);
+    CREATE INDEX ON members (owner);
+    CREATE TABLE owners (id int PRIMARY KEY, name text);
+    CREATE TABLE events (id bigint PRIMARY KEY, kind int, body text);
+    CREATE TABLE payments (id bigint PRIMARY KEY, member int NOT NULL REFERENCES members, cents bigint);
+    CREATE INDEX ON payments (member);
+    CREATE TABLE counters (name int PRIMARY KEY, n bigint);
+    INSERT INTO members SELECT n, n / 10, 0, 'user' || n, 'a note' FROM generate_series(1, 1000) n;
+    INSERT INTO owners SELECT n, 'owner' || n FROM generate_series(0, 100) n;
+    ANALYZE";
+
+/// Short statements, with the most allocations of one execution in a function's loop on the leader. These include its share of the commit,
+/// on all replicas. `k` is the ID of a member, and `fresh` is a new ID.
+const STATEMENTS: [(&str, &str, f64); 11] = [
+    ("select", "SELECT balance INTO x FROM members WHERE id = k", 18.0),
+    ("select-unique", "SELECT balance INTO x FROM members WHERE mail = 'user' || k", 53.0),
+    ("select-range", "SELECT sum(balance) INTO x FROM members WHERE id BETWEEN k AND k + 19", 81.0),
+    ("select-index", "SELECT max(balance) INTO x FROM members WHERE owner = k / 10", 73.0),
+    ("select-top", "SELECT id INTO x FROM members WHERE id > k ORDER BY id LIMIT 1", 60.0),
+    (
+        "join",
+        "SELECT length(o.name) INTO x FROM members m JOIN owners o ON o.id = m.owner WHERE m.id = k",
+        68.0,
+    ),
+    ("update", "UPDATE members SET balance = balance + 1 WHERE id = k", 46.0),
+    ("update-indexed", "UPDATE members SET owner = (owner + 1) % 100 WHERE id = k", 76.0),
+    ("insert", "INSERT INTO events VALUES (fresh, k, 'something has happened')", 46.0),
+    ("insert-child", "INSERT INTO payments VALUES (fresh, k, 100)", 97.0),
+    (
+        "upsert",
+        "INSERT INTO counters VALUES (k, 1) ON CONFLICT (name) DO UPDATE SET n = counters.n + 1",
+        53.0,
+    ),
+];
+
+/// The executions of a statement in one call.
+const LOOP: u32 = 20;
 
 /// The runs of one measurement. They are few, so that some measurements fall between two heartbeats.
 const RUNS: u32 = 4;
@@ -83,6 +124,41 @@ async fn lowest(
         shortest = shortest.min(began.elapsed());
     }
     Ok((lowest, shortest))
+}
+
+/// The lowest counts during `work`, less those of an idle cluster in that time.
+async fn net_cost(board: &Board, work: impl AsyncFnMut() -> turmoil::Result) -> turmoil::Result<Cost> {
+    let (busy, duration) = lowest(board, work).await?;
+    let wait = async || {
+        sleep(duration).await;
+        Ok(())
+    };
+    let (idle, _) = lowest(board, wait).await?;
+    Ok([0, 1].map(|kind| busy[kind] - idle[kind]))
+}
+
+/// Returns the [`STATEMENTS`] that exceed their budgets.
+async fn measure_statements(mut session: Session, board: &Board) -> turmoil::Result<Vec<String>> {
+    let mut execute = async |sql: &str| -> turmoil::Result {
+        Ok(session.execute(sql).await.map(drop).map_err(|failure| format!("{sql}: {failure}"))?)
+    };
+    execute(STATEMENT_SCHEMA).await?;
+    let (mut over, mut first) = (Vec::new(), 0);
+    for (name, statement, budget) in STATEMENTS {
+        execute(&format!(
+            "CREATE FUNCTION \"{name}\"(first bigint) RETURNS void LANGUAGE plpgsql AS $$ DECLARE x bigint; k int; fresh bigint; BEGIN
+                FOR i IN 1..{LOOP} LOOP fresh := first + i; k := 40 * i; {statement}; END LOOP; END $$"
+        ))
+        .await?;
+        let call = async || {
+            first += LOOP;
+            execute(&format!("SELECT \"{name}\"({first})")).await
+        };
+        let allocations = net_cost(board, call).await?[0] / f64::from(LOOP);
+        println!("measured   {name:19}{allocations:11.1}{budget:8}");
+        over.extend((!(1.0..=budget).contains(&allocations)).then(|| format!("the statement {name}")));
+    }
+    Ok(over)
 }
 
 async fn repeat(
@@ -123,14 +199,10 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
     {
         let (mut session, client) = (Session::new(&cluster, node), cluster.client(node, plan.seed)?);
         for (name, work, budgets) in OPERATIONS {
-            let (busy, duration) =
-                lowest(&board, async || repeat(work, (&cluster, node), &mut session, &client).await).await?;
-            let wait = async || {
-                sleep(duration).await;
-                Ok(())
-            };
-            let (idle, _) = lowest(&board, wait).await?;
-            let [allocations, messages] = [0, 1].map(|kind| (busy[kind] - idle[kind]) / f64::from(RUNS));
+            let total =
+                net_cost(&board, async || repeat(work, (&cluster, node), &mut session, &client).await)
+                    .await?;
+            let [allocations, messages] = total.map(|count| count / f64::from(RUNS));
             let [allocations_max, messages_max] = budgets[place];
             println!(
                 "measured   {name:10}{role:9}{allocations:11.0}{allocations_max:8}{messages:10.1}{messages_max:8}"
@@ -140,5 +212,6 @@ async fn script(cluster: Cluster, plan: Plan, board: Board) -> turmoil::Result {
             }
         }
     }
+    over.append(&mut measure_statements(Session::new(&cluster, leader), &board).await?);
     if over.is_empty() { Ok(()) } else { Err(format!("over budget: {}", over.join(", ")).into()) }
 }

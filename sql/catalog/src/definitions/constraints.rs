@@ -1,8 +1,8 @@
 //! The indexes and constraints in the record of a table.
 
 use super::{IndexOptions, ObjectId, Table, is_default};
+use crate::store::KeyspaceName;
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
 use trandb_sql_types::value::Value;
 
 /// A secondary index, or the primary index that stores a table's rows.
@@ -13,7 +13,7 @@ pub struct Index {
     /// The index's name.
     pub name: String,
     /// The keyspace that holds it.
-    pub keyspace: Arc<str>,
+    pub keyspace: KeyspaceName,
     /// The columns of its key.
     pub columns: Vec<IndexColumn>,
     /// No two rows have the same key, unless it contains a NULL.

@@ -2,6 +2,7 @@
 
 use super::indexes::Link;
 use super::{Catalog, ObjectId, Table};
+use crate::store::KeyspaceName;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 
@@ -40,7 +41,7 @@ pub struct Continuous {
     /// Its buckets.
     pub grid: BucketGrid,
     /// The keyspace of its invalidation log and its refresh state.
-    pub log: Arc<str>,
+    pub log: KeyspaceName,
     /// If false, queries compute the newest buckets from the source.
     pub materialized_only: bool,
 }

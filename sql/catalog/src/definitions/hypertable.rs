@@ -4,8 +4,8 @@
 //! 2000-01-01, or the number itself.
 
 use super::{IndexColumn, ObjectId, Table, is_default};
+use crate::store::KeyspaceName;
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
 use trandb_sql_types::data_types::Type;
 use trandb_sql_types::value::{DAY, Value};
 
@@ -31,7 +31,7 @@ pub struct Hypertable {
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct Compression {
     /// The keyspace of the batches.
-    pub keyspace: Arc<str>,
+    pub keyspace: KeyspaceName,
     /// The numbers of the columns that identify a series.
     pub segment_by: Vec<u32>,
     /// The order of the rows in a batch. Their keys break ties.
@@ -153,7 +153,7 @@ impl Table {
     }
 
     /// The keyspace of its compressed batches.
-    pub fn batch_keyspace(&self) -> Option<&Arc<str>> {
+    pub fn batch_keyspace(&self) -> Option<&KeyspaceName> {
         self.compression().map(|compression| &compression.keyspace)
     }
 }

@@ -1,14 +1,14 @@
 //! The record that names the keyspaces of a database's large objects. It is written once, before the first of them.
 
 use super::{AccessData, AccessRecord, Catalog, OBJECT_ID_END, Object, ObjectId, PUBLIC};
+use crate::store::KeyspaceName;
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
 
 /// See the [module](self).
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 pub struct LargeObjectStore {
-    pub metadata: Arc<str>,
-    pub pages: Arc<str>,
+    pub metadata: KeyspaceName,
+    pub pages: KeyspaceName,
 }
 
 impl LargeObjectStore {

@@ -138,6 +138,17 @@ impl KeyBuilder {
         self.columns += 1;
     }
 
+    /// A copy with further columns.
+    #[must_use]
+    pub fn extended(&self, values: &[Value], parts: impl IntoIterator<Item = Part>) -> Self {
+        let text_bytes: usize = values.iter().filter_map(Value::as_text).map(str::len).sum();
+        let mut key =
+            Self { bytes: Vec::with_capacity(self.bytes.len() + text_bytes + USUAL_BYTES), ..*self };
+        key.bytes.extend_from_slice(&self.bytes);
+        values.iter().zip(parts).for_each(|(value, part)| key.push(value, part));
+        key
+    }
+
     /// How many columns it has.
     #[inline]
     pub fn columns(&self) -> usize {
@@ -176,6 +187,14 @@ impl KeyBuilder {
     pub fn finish(self) -> Bytes {
         self.bytes.into()
     }
+
+    /// See [`after`].
+    pub fn finish_after(mut self) -> Option<Bytes> {
+        let last = self.bytes.iter().rposition(|byte| *byte < 0xff)?;
+        self.bytes.truncate(last + 1);
+        self.bytes[last] += 1;
+        Some(self.finish())
+    }
 }
 
 /// The first column of a key, with its separator. It determines the key's token.
@@ -186,13 +205,15 @@ pub fn token_prefix(key: &[u8]) -> &[u8] {
 
 /// The least key that is greater than all keys with this prefix.
 pub fn after(prefix: &[u8]) -> Option<Bytes> {
-    let last = prefix.iter().rposition(|byte| *byte < 0xff)?;
-    Some([&prefix[..last], &[prefix[last] + 1]].concat().into())
+    KeyBuilder { bytes: prefix.to_vec(), columns: 0 }.finish_after()
 }
 
 fn escape(bytes: &mut Vec<u8>) {
     let is_special = |byte: u8| matches!(byte, ESCAPE | SEPARATOR);
     let (length, added) = (bytes.len(), bytes.iter().filter(|byte| is_special(**byte)).count());
+    if added == 0 {
+        return;
+    }
     bytes.resize(length + added, 0);
 
     // From the end, so that no byte is overwritten before it has moved.
@@ -211,11 +232,14 @@ fn escape(bytes: &mut Vec<u8>) {
 }
 
 /// Splits off the first column, and unescapes it.
+#[inline]
 fn unescape(key: &[u8]) -> Option<(Cow<'_, [u8]>, &[u8])> {
+    let end = key.iter().position(|byte| matches!(*byte, ESCAPE | SEPARATOR))?;
+    if key[end] == SEPARATOR { Some((key[..end].into(), &key[end + 1..])) } else { unescape_copy(key) }
+}
+
+fn unescape_copy(key: &[u8]) -> Option<(Cow<'_, [u8]>, &[u8])> {
     let end = key.iter().position(|byte| *byte == SEPARATOR)?;
-    if !key[..end].contains(&ESCAPE) {
-        return Some((key[..end].into(), &key[end + 1..]));
-    }
     let mut out = Vec::with_capacity(end);
     let mut bytes = key[..end].iter();
     while let Some(&byte) = bytes.next() {
@@ -320,12 +344,14 @@ fn encode_ranges(ranges: &[Range], out: &mut Vec<u8>) {
 
 /// A variable-length encoding. The tag gives the number of bytes that follow, and increases with the value.
 fn encode_int(number: i64, out: &mut Vec<u8>) {
-    let bytes = number.to_be_bytes();
     let unsigned = if number < 0 { !number } else { number } as u64;
     let length = 8 - unsigned.leading_zeros() as usize / 8;
     out.push(if number < 0 { tag::INT - length.max(1) as u8 } else { tag::INT + length as u8 });
     let length = if number < 0 { length.max(1) } else { length };
-    out.extend(&bytes[8 - length..]);
+    // A copy of a fixed size needs no call.
+    let end = out.len() + length;
+    out.extend_from_slice(&number.unbounded_shl(8 * (8 - length as u32)).to_be_bytes());
+    out.truncate(end);
 }
 
 fn encode_bytes(bytes: &[u8], out: &mut Vec<u8>) {
@@ -379,6 +405,7 @@ struct Reader<'a> {
 }
 
 impl Reader<'_> {
+    #[inline]
     fn byte(&mut self) -> Option<u8> {
         let (&byte, rest) = self.rest.split_first()?;
         self.rest = rest;
@@ -406,8 +433,25 @@ impl Reader<'_> {
         }
     }
 
+    #[inline]
     fn value(&mut self, ty: Type) -> Option<Value> {
-        Some(match self.byte()? {
+        let (length, fill) = match self.byte()? {
+            tag @ tag::INT..=0x28 => (tag - tag::INT, 0),
+            tag @ 0x18..tag::INT => (tag::INT - tag, -1),
+            tag => return self.other_value(tag, ty),
+        };
+        let digits = self.rest.split_off(..usize::from(length))?;
+        let number = digits.iter().fold(fill, |number: i64, byte| number << 8 | i64::from(byte ^ self.mask));
+        Some(match ty {
+            Type::Date => Value::Date(i32::try_from(number).ok()?),
+            Type::Time => Value::Time(number),
+            Type::Timestamp | Type::Timestamptz => Value::Timestamp(number),
+            _ => Value::Int(number),
+        })
+    }
+
+    fn other_value(&mut self, tag: u8, ty: Type) -> Option<Value> {
+        Some(match tag {
             tag::NULL => Value::Null,
             tag::BOOL => Value::Bool(self.byte()? != 0),
             tag::FLOAT => {
@@ -445,23 +489,6 @@ impl Reader<'_> {
                     self.value(Type::Bytea)?;
                 }
                 Value::Array(Arc::new(Array::default()))
-            }
-            tag @ 0x18..=0x28 => {
-                let (length, fill) = match tag.checked_sub(tag::INT) {
-                    Some(length) => (length, 0),
-                    None => (tag::INT - tag, 0xff),
-                };
-                let mut bytes = [fill; 8];
-                for byte in &mut bytes[8 - usize::from(length)..] {
-                    *byte = self.byte()?;
-                }
-                let number = i64::from_be_bytes(bytes);
-                match ty {
-                    Type::Date => Value::Date(i32::try_from(number).ok()?),
-                    Type::Time => Value::Time(number),
-                    Type::Timestamp | Type::Timestamptz => Value::Timestamp(number),
-                    _ => Value::Int(number),
-                }
             }
             _ => return None,
         })

@@ -102,8 +102,23 @@ pub fn decode_decimal(mut cell: &[u8]) -> Option<(i64, u32)> {
     Some((decode_int(cell)?, scale))
 }
 
-/// Decodes a value. `bytes` is its slice of the row.
-fn take_value(row: &Bytes, mut bytes: &[u8], ty: Type) -> Result<Value> {
+/// Shares the memory of a cell's row, or copies the cell if the row is borrowed from elsewhere.
+fn owned_cell(memory: &Bytes, cell: &[u8]) -> Bytes {
+    if memory.is_empty() { Bytes::copy_from_slice(cell) } else { memory.slice_ref(cell) }
+}
+
+/// Decodes a value. `bytes` is its slice of the row, unless that is empty.
+#[inline]
+fn take_value(row: &Bytes, bytes: &[u8], ty: Type) -> Result<Value> {
+    match ty {
+        Type::Int2 | Type::Int4 | Type::Int8 if let Some(number) = decode_int(bytes) => {
+            Ok(Value::Int(number))
+        }
+        _ => take_other_value(row, bytes, ty),
+    }
+}
+
+fn take_other_value(row: &Bytes, mut bytes: &[u8], ty: Type) -> Result<Value> {
     let int = |bytes: &[u8]| decode_int(bytes).ok_or_else(corrupt);
     Ok(match ty {
         Type::Date => Value::Date(int(bytes)? as i32),
@@ -120,9 +135,11 @@ fn take_value(row: &Bytes, mut bytes: &[u8], ty: Type) -> Result<Value> {
         }
         Type::Text | Type::Varchar => Value::text(std::str::from_utf8(bytes).map_err(|_| corrupt())?),
         Type::Char => Value::Character(std::str::from_utf8(bytes).map_err(|_| corrupt())?.into()),
+        Type::Bool if let [byte] = bytes => Value::Bool(*byte != 0),
+        Type::Float8 if let Ok(bytes) = bytes.try_into() => Value::Float(f64::from_be_bytes(bytes)),
         Type::Geometry => Value::scalar(wkb::read(bytes)?),
         ty if nested::applies_to(ty) => nested::take(row, bytes, ty)?,
-        ty => from_binary(row.slice_ref(bytes), stored(ty))?,
+        ty => from_binary(owned_cell(row, bytes), stored(ty))?,
     })
 }
 
@@ -175,40 +192,67 @@ pub(crate) fn append_row<'a>(
     others: &[(u64, Bytes)],
     out: &mut Vec<u8>,
 ) -> Result<()> {
-    for Cell { id, ty, value, writes_null } in columns {
-        if value.is_null() && !writes_null {
-            continue;
-        }
-        put_varint(mark(id, value.is_null()), out);
-        if let Value::Text(text) | Value::Character(text) = value
-            && matches!(ty, Type::Text | Type::Varchar | Type::Char)
-        {
-            out.reserve(text.len() + TAIL_BYTES);
-            put_varint(text.len() as u64, out);
-            out.extend_from_slice(text.as_bytes());
-            continue;
-        }
-        // The length usually takes one byte.
-        let length_at = out.len();
-        out.push(0);
-        if !value.is_null() {
-            put_value(value, ty, out)?;
-        }
-        match out.len() - length_at - 1 {
-            short @ 0..0x80 => out[length_at] = short as u8,
-            long => {
-                let mut length = Vec::new();
-                put_varint(long as u64, &mut length);
-                out.splice(length_at..=length_at, length);
-            }
-        }
-    }
+    columns.into_iter().try_for_each(|cell| append_cell(cell, out))?;
     for (id, bytes) in others {
         put_varint(*id, out);
         put_varint(bytes.len() as u64, out);
         out.extend(bytes);
     }
     Ok(())
+}
+
+fn append_cell(Cell { id, ty, value, writes_null }: Cell<'_>, out: &mut Vec<u8>) -> Result<()> {
+    if value.is_null() && !writes_null {
+        return Ok(());
+    }
+    put_varint(mark(id, value.is_null()), out);
+    if let Value::Text(text) | Value::Character(text) = value
+        && matches!(ty, Type::Text | Type::Varchar | Type::Char)
+    {
+        out.reserve(text.len() + TAIL_BYTES);
+        put_varint(text.len() as u64, out);
+        out.extend_from_slice(text.as_bytes());
+        return Ok(());
+    }
+    // The length usually takes one byte.
+    let length_at = out.len();
+    out.push(0);
+    if !value.is_null() {
+        put_value(value, ty, out)?;
+    }
+    match out.len() - length_at - 1 {
+        short @ 0..0x80 => out[length_at] = short as u8,
+        long => {
+            let mut length = Vec::new();
+            put_varint(long as u64, &mut length);
+            out.splice(length_at..=length_at, length);
+        }
+    }
+    Ok(())
+}
+
+/// Copies the cells of a row, except those whose numbers `is_replaced` selects. The new ones, whose numbers ascend, go between them.
+pub(crate) fn patch_row<'a>(
+    mut row: &[u8],
+    is_replaced: &[bool],
+    (new, last): (impl Iterator<Item = Cell<'a>>, Cell<'a>),
+    out: &mut Vec<u8>,
+) -> Result<()> {
+    // Adjacent cells are copied together.
+    let (mut new, mut kept) = (new.peekable(), row);
+    while !row.is_empty() {
+        let (from, id) = (row, take_cell(&mut row)?.0 >> 1);
+        let is_left_out = is_replaced.get(id as usize) == Some(&true);
+        if is_left_out || new.peek().is_some_and(|cell| u64::from(cell.id) < id) {
+            out.extend_from_slice(&kept[..kept.len() - from.len()]);
+            kept = if is_left_out { row } else { from };
+            while let Some(cell) = new.next_if(|cell| u64::from(cell.id) <= id) {
+                append_cell(cell, out)?;
+            }
+        }
+    }
+    out.extend_from_slice(kept);
+    new.chain([last]).try_for_each(|cell| append_cell(cell, out))
 }
 
 /// Decodes a row into `values`, which initially hold the values of absent columns. `place` maps a column to its position and type. Unknown
@@ -234,21 +278,24 @@ pub fn decode_row(
     Ok(others)
 }
 
-/// The same for a subset: `columns` has the position and type of each column, at its number. The row is a slice of `memory`.
+/// The same for a subset: `columns` has the position and type of each column, at its number. It stops after `wanted` of them. The row is a
+/// slice of `memory`, unless that is empty.
 ///
 /// # Errors
 /// `XX001` for a malformed row.
-pub fn decode_columns(
+#[inline]
+pub(crate) fn decode_columns(
     (row, memory): (&[u8], &Bytes),
     values: &mut [Value],
-    columns: &[Option<(usize, Type)>],
+    (columns, mut wanted): (&[Option<(usize, Type)>], usize),
 ) -> Result<()> {
-    let (mut rest, mut wanted) = (row, values.len());
+    let mut rest = row;
     while wanted > 0 && !rest.is_empty() && !columns.is_empty() {
         let (marked, bytes) = take_cell(&mut rest)?;
         if let Some(Some((place, ty))) = columns.get((marked >> 1) as usize) {
-            values[*place] =
+            let value =
                 if marked & 1 == 1 { take_null(row, bytes)? } else { take_value(memory, bytes, *ty)? };
+            values[*place].set(value);
             wanted -= 1;
         }
     }

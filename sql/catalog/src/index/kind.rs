@@ -33,11 +33,8 @@ pub trait IndexKind: Sync {
     }
 
     /// The key of an entry's row. `value` is None if the entry's value is empty or holds included columns.
-    fn row_key(&self, parts: &[Part], key: &Bytes, value: Option<&Bytes>) -> Result<Bytes> {
-        match value {
-            Some(row_key) => Ok(row_key.clone()),
-            None => Ok(key.slice_ref(each_key_column(key, parts, |_, _| ())?)),
-        }
+    fn row_key<'a>(&self, parts: &[Part], key: &'a [u8], value: Option<&'a [u8]>) -> Result<&'a [u8]> {
+        value.map_or_else(|| each_key_column(key, parts, |_, _| ()), Ok)
     }
 }
 

@@ -5,10 +5,12 @@ use super::{IndexKind, kind_of, spatial};
 use crate::definitions::{Index, IndexColumn, Table};
 use crate::encoding::{LOCAL_SUFFIX_BYTES, Part, decode_columns, each_key_column};
 use crate::stored::StoredRow;
+use crate::stored::{Entry, NO_MEMORY};
 use bytes::Bytes;
 use trandb_sql_types::budget::spend;
 use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::Result;
+use trandb_sql_types::value::Row;
 use trandb_sql_types::value::Value;
 
 /// Finds the row keys in the entries of one index.
@@ -34,13 +36,18 @@ impl RowKeys {
 
     #[inline]
     pub fn of(&self, key: &Bytes, value: &Bytes) -> Result<Bytes> {
-        let mut row = self.kind.row_key(
+        let row = self.borrowed((key, value))?;
+        Ok(if value.as_ptr_range().contains(&row.as_ptr()) { value } else { key }.slice_ref(row))
+    }
+
+    #[inline]
+    pub fn borrowed<'a>(&self, (key, value): Entry<'a>) -> Result<&'a [u8]> {
+        let row = self.kind.row_key(
             &self.parts,
             key,
             (!value.is_empty() && !self.stores_columns).then_some(value),
         )?;
-        row.truncate(row.len().saturating_sub(self.suffix_bytes));
-        Ok(row)
+        Ok(&row[..row.len().saturating_sub(self.suffix_bytes)])
     }
 }
 
@@ -83,10 +90,19 @@ impl EntryReader {
     }
 
     pub fn read(&self, (entry, value): &(Bytes, Bytes), key: Bytes) -> Result<StoredRow> {
+        self.values((entry, value), value, &key).map(|values| StoredRow::with_key(key, values))
+    }
+
+    /// The same for bytes that the row must not keep.
+    pub fn read_borrowed(&self, entry: Entry<'_>, key: &[u8]) -> Result<Row> {
+        self.values(entry, &NO_MEMORY, key)
+    }
+
+    fn values(&self, (entry, value): Entry<'_>, memory: &Bytes, key: &[u8]) -> Result<Row> {
         spend(entry.len())?;
         let mut values = vec![Value::Null; self.width];
-        decode_columns((value, value), &mut values, &self.included)?;
-        for (bytes, (parts, positions)) in [entry, &key].into_iter().zip(&self.keys) {
+        decode_columns((value, memory), &mut values, (&self.included, self.width))?;
+        for (bytes, (parts, positions)) in [entry, key].into_iter().zip(&self.keys) {
             if !parts.is_empty() {
                 each_key_column(bytes, parts, |number, value| {
                     if let Some(position) = positions[number] {
@@ -95,7 +111,7 @@ impl EntryReader {
                 })?;
             }
         }
-        Ok(StoredRow::with_key(key, values))
+        Ok(values)
     }
 }
 

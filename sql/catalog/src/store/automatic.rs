@@ -1,7 +1,7 @@
 //! Accounting for the part of a transaction that maintains automatic indexes.
 
+use crate::store::KeyspaceName;
 use std::collections::BTreeSet;
-use std::sync::Arc;
 
 /// The size of a transaction, or a limit on it.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq)]
@@ -19,5 +19,5 @@ pub struct AutomaticWrites {
     /// It writes no more entries.
     pub is_exhausted: bool,
     /// The keyspaces that it has marked as incomplete since its last rollback to a savepoint.
-    pub abandoned: BTreeSet<Arc<str>>,
+    pub abandoned: BTreeSet<KeyspaceName>,
 }

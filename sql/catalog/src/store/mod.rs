@@ -20,14 +20,15 @@ pub use notification::{Notification, check_notification};
 pub use packed::{PackedPut, PackedPuts};
 pub use policy::{KeyspaceHome, POLICY_OPTIONS, PolicyOptions};
 pub use snapshot::{ReadAt, Snapshot, TO_2000};
-pub use trandb_api::txn::{Lock, LockMode, LockRequest, LockResult, Mutation, Page, Range, ReadMode, Values};
+pub use trandb_api::KeyspaceName;
+pub use trandb_api::txn::{
+    Lock, LockMode, LockRequest, LockResult, Mutation, PackedEntries, Page, Range, ReadMode, Values,
+};
 
 use crate::encoding::LARGE_VALUES;
 use trandb_sql_types::error::SqlError;
 
 use bytes::Bytes;
-
-use std::sync::Arc;
 
 /// The end of a range. Without one, it ends before the large values of its table. The catalog has none.
 pub fn stored_end(range: &Range) -> Option<Bytes> {
@@ -134,7 +135,7 @@ pub type KeyFilter = Box<dyn Fn(&[u8]) -> bool>;
 pub const KEY_TRIES_MAX: u16 = 1 << 14;
 
 /// A keyspace, and the encoded first column of some of its keys. All of these keys have the same token.
-pub type TokenPrefix = (Arc<str>, Bytes);
+pub type TokenPrefix = (KeyspaceName, Bytes);
 
 /// The read scope of an autocommit query.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -172,7 +173,7 @@ pub const FORWARDING_LIFETIME: std::time::Duration = std::time::Duration::from_s
 const TEMPORARY: &str = "temporary-";
 
 /// The keyspace of a temporary table or of one of its indexes.
-pub fn temporary_keyspace(id: u32) -> Arc<str> {
+pub fn temporary_keyspace(id: u32) -> KeyspaceName {
     format!("{TEMPORARY}{id}").into()
 }
 

@@ -8,10 +8,9 @@ use crate::Schema;
 use crate::errors::{fail, place_of};
 use crate::storage::{of_table, reset_parameters, set_parameters};
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Compression, IndexColumn, Table};
 use trandb_sql_catalog::encoding::check_type;
-use trandb_sql_catalog::store::Placement;
+use trandb_sql_catalog::store::{KeyspaceName, Placement};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::NamedOption;
 use trandb_sql_types::parse::token::{Token, significant};
@@ -133,7 +132,7 @@ impl Schema<'_> {
         Ok(())
     }
 
-    async fn new_batch_keyspace(&mut self, table: &Table) -> Result<Arc<str>> {
+    async fn new_batch_keyspace(&mut self, table: &Table) -> Result<KeyspaceName> {
         let id = self.next_id().await?;
         self.keyspace(table, id, Placement::Column).await
     }

@@ -31,7 +31,7 @@ use trandb_sql_catalog::definitions::{
     Catalog, Column, Index, IndexColumn, IndexMethod, IndexOptions, Object, ObjectId, OperatorClass,
     Relation, Table,
 };
-use trandb_sql_catalog::store::{KeyspaceHome, Placement};
+use trandb_sql_catalog::store::{KeyspaceHome, KeyspaceName, Placement};
 use trandb_sql_exec::kv::Database;
 use trandb_sql_planner::bind::Stored;
 use trandb_sql_types::data_types::Type;
@@ -242,7 +242,7 @@ pub fn new_index_keyspace<'f>(
     catalog: &'f Catalog,
     table: &'f Table,
     index: &'f Index,
-) -> BoxFuture<'f, Result<Arc<str>>> {
+) -> BoxFuture<'f, Result<KeyspaceName>> {
     Box::pin(async move {
         let name = keyspace_name(table, OidAllocator::default().allocate(database).await?);
         let placement = database.placement(&index.keyspace)?;

@@ -79,7 +79,7 @@ pub fn write_object<'f>(
             None => None,
             Some(object) => Some(Bytes::from(encode_object(object).map_err(corrupt)?)),
         };
-        store.write(&Arc::from(CATALOG), key_of(id), record).await
+        store.write(&CATALOG.into(), key_of(id), record).await
     })
 }
 
@@ -89,7 +89,7 @@ pub fn write_object<'f>(
 /// The read failed.
 pub fn read_version(store: &mut SqlTransaction) -> BoxFuture<'_, Result<i64>> {
     Box::pin(async move {
-        version_of(store.get(&Arc::from(CATALOG), &Bytes::from_static(VERSION), ReadMode::Snapshot).await?)
+        version_of(store.get(&CATALOG.into(), &Bytes::from_static(VERSION), ReadMode::Snapshot).await?)
     })
 }
 
@@ -100,7 +100,7 @@ pub fn read_version(store: &mut SqlTransaction) -> BoxFuture<'_, Result<i64>> {
 pub fn lock_version(store: &mut SqlTransaction) -> BoxFuture<'_, Result<i64>> {
     Box::pin(async move {
         let (keys, lock) = ([Bytes::from_static(VERSION)], Lock::Any(LockMode::Exclusive));
-        version_of(store.lock(&Arc::from(CATALOG), &keys, lock).await?.pop().flatten())
+        version_of(store.lock(&CATALOG.into(), &keys, lock).await?.pop().flatten())
     })
 }
 
@@ -122,7 +122,7 @@ pub fn bump_version(store: &mut SqlTransaction) -> BoxFuture<'_, Result<i64>> {
     Box::pin(async move {
         let version = lock_version(store).await? + 1;
         let value = Bytes::from(version.to_string());
-        store.write(&Arc::from(CATALOG), Bytes::from_static(VERSION), Some(value)).await?;
+        store.write(&CATALOG.into(), Bytes::from_static(VERSION), Some(value)).await?;
         Ok(version)
     })
 }
@@ -149,7 +149,7 @@ async fn read_all(store: &mut SqlTransaction, mut catalog: Catalog) -> Result<Ca
     let mut start = Some(Bytes::from_static(OBJECTS));
     while let Some(next) = start {
         let range = Range {
-            keyspace: Arc::from(CATALOG),
+            keyspace: CATALOG.into(),
             start: next,
             end: Some(Bytes::from_static(b"object0")),
             limit: 1000,
@@ -175,7 +175,7 @@ async fn read_changed(
     const RECORDS_PER_REQUEST: usize = 128;
     for ids in changed.chunks(RECORDS_PER_REQUEST) {
         let keys: Vec<Bytes> = ids.iter().copied().map(key_of).collect();
-        let records = store.get_all(&Arc::from(CATALOG), &keys, ReadMode::Snapshot).await?;
+        let records = store.get_all(&CATALOG.into(), &keys, ReadMode::Snapshot).await?;
         for (&id, record) in ids.iter().zip(records) {
             match record {
                 Some(record) => catalog.put(decode_object(&record).map_err(corrupt)?),

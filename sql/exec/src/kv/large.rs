@@ -3,14 +3,13 @@
 use super::SqlTransaction;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use std::sync::Arc;
 use trandb_sql_catalog::definitions::Table;
 use trandb_sql_catalog::encoding::{
     Loaded, Pointer, Wanted, has_pointers, missing_value, requests, resolve, wanted_pointers,
 };
 use trandb_sql_catalog::large::Encoded;
 use trandb_sql_catalog::large::limit_values;
-use trandb_sql_catalog::store::{Mutation, Page, ReadMode};
+use trandb_sql_catalog::store::{KeyspaceName, Mutation, Page, ReadMode};
 use trandb_sql_types::error::{Result, SqlError, state};
 
 /// Selects the large values to load, by the position of their row and the number of their column.
@@ -35,7 +34,7 @@ pub fn puts_of(
 /// Storage errors.
 pub fn fetch<'f>(
     store: &'f mut SqlTransaction,
-    keyspace: &'f Arc<str>,
+    keyspace: &'f KeyspaceName,
     pointers: Vec<Pointer>,
     read_mode: ReadMode,
 ) -> BoxFuture<'f, Result<Loaded>> {
@@ -56,7 +55,7 @@ pub fn fetch<'f>(
 /// statement has waited for.
 pub(crate) async fn fetch_newer(
     store: &mut SqlTransaction,
-    keyspace: &Arc<str>,
+    keyspace: &KeyspaceName,
     mut pointers: Vec<Pointer>,
     loaded: &mut Loaded,
 ) -> Result<()> {
@@ -76,7 +75,7 @@ pub(crate) async fn fetch_newer(
 #[inline]
 pub async fn load(
     store: &mut SqlTransaction,
-    keyspace: &Arc<str>,
+    keyspace: &KeyspaceName,
     (keys, rows): (&[Bytes], &mut [Option<Bytes>]),
     read_mode: ReadMode,
     is_wanted: WantedInRows<'_>,
@@ -89,7 +88,7 @@ pub async fn load(
 
 fn follow_pointers<'f>(
     store: &'f mut SqlTransaction,
-    keyspace: &'f Arc<str>,
+    keyspace: &'f KeyspaceName,
     keys: &'f [Bytes],
     rows: &'f mut [Option<Bytes>],
     read_mode: ReadMode,
@@ -120,7 +119,7 @@ fn follow_pointers<'f>(
 /// Reads a row and its values at one time.
 async fn read_again(
     store: &mut SqlTransaction,
-    keyspace: &Arc<str>,
+    keyspace: &KeyspaceName,
     key: &Bytes,
     read_mode: ReadMode,
     is_wanted: Wanted<'_>,
@@ -158,7 +157,7 @@ async fn read_again(
 /// The same.
 pub fn load_page<'f>(
     store: &'f mut SqlTransaction,
-    keyspace: &'f Arc<str>,
+    keyspace: &'f KeyspaceName,
     mut page: Page,
     read_mode: ReadMode,
     is_wanted: Wanted<'f>,

@@ -47,7 +47,8 @@ impl WeakLocks {
 
     /// Whether it has a lock in this mode or a stronger one.
     pub fn has(&self, table: ObjectId, mode: LockMode) -> bool {
-        self.held.range((table, mode)..=(table, LockMode::RowExclusive)).next().is_some()
+        let at_least = || self.held.range((table, mode)..=(table, LockMode::RowExclusive));
+        self.held.contains_key(&(table, mode)) || at_least().next().is_some()
     }
 
     /// Adds a lock. The others must have followed this catalog.

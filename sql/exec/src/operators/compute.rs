@@ -6,8 +6,8 @@
 use super::{Exec, Outer};
 use futures_util::future::BoxFuture;
 use std::borrow::Cow;
-use trandb_api::boxed;
-use trandb_sql_expr::eval::{Slot, compare_rows, eval_with};
+use trandb_api::{Immediate, boxed};
+use trandb_sql_expr::eval::{Slot, compare_rows, eval, eval_integers, eval_with};
 use trandb_sql_expr::plan::{Expr, Kind, Subplan, SubplanKind};
 use trandb_sql_types::budget::{STEP, spend};
 use trandb_sql_types::data_types::Type;
@@ -19,16 +19,32 @@ impl Exec<'_> {
     ///
     /// # Errors
     /// Expression and database errors.
-    pub async fn compute(&mut self, expr: &Expr, row: &[Value], outer: &Outer) -> Result<Value> {
-        if matches!(expr.kind, Kind::Const(_) | Kind::Param(_) | Kind::Column { .. }) {
-            return self.value(expr, row, outer);
+    #[inline]
+    pub fn compute<'f>(
+        &'f mut self,
+        expr: &'f Expr,
+        row: &'f [Value],
+        outer: &'f Outer,
+    ) -> Immediate<'f, Result<Value>> {
+        match eval_integers(expr, row, self.params) {
+            Some(value) => Immediate::ready(Ok(value)),
+            None => self.compute_any(expr, row, outer),
         }
-        self.expire_function_results();
-        if self.is_pending(expr) {
-            self.compute_in_order(expr, row, outer).await
-        } else {
-            self.value(expr, row, outer)
+    }
+
+    fn compute_any<'f>(
+        &'f mut self,
+        expr: &'f Expr,
+        row: &'f [Value],
+        outer: &'f Outer,
+    ) -> Immediate<'f, Result<Value>> {
+        if !matches!(expr.kind, Kind::Const(_) | Kind::Param(_) | Kind::Column { .. }) {
+            self.expire_function_results();
+            if self.is_pending(expr) {
+                return Immediate::Waiting(self.compute_in_order(expr, row, outer));
+            }
         }
+        Immediate::ready(eval(expr, row, self.context(outer)))
     }
 
     /// Evaluates expressions from left to right.

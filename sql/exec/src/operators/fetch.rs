@@ -2,11 +2,13 @@
 
 use super::gather::Each;
 use super::keys::{Keys, keys_of};
+use super::local_rows::read_rows;
 use super::scan::ScanState;
 use super::{Exec, NO_OUTER, Outer, place_of};
 use crate::kv::large::load;
 use bytes::Bytes;
 use std::collections::BTreeMap;
+use std::iter::once;
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Index, Table};
 use trandb_sql_catalog::encoding::{KeyBuilder, has_pointers, wanted_pointers, without_values};
@@ -164,6 +166,11 @@ pub(super) async fn look_up_all<'p>(
     for left in lefts.iter().take(at_once) {
         exec.count_scans(&scan.table, access, 1);
         let keys = keys_of(&scan.table, access, left, outer, exec).await?;
+        if let ([_], [Keys::One(key)], None) = (lefts, &keys[..], access.index)
+            && let Some(matches) = match_local(scan, key, outer, exec).await?
+        {
+            return Ok(vec![matches]);
+        }
         if keys.len() + numbers.len() > at_once {
             if wanted.is_empty() {
                 let rest = ScanState::of_keys(scan, access, keys, outer.clone());
@@ -226,18 +233,49 @@ pub(super) async fn look_up_all<'p>(
     Ok(wanted.into_iter().map(matches).collect())
 }
 
+/// The match of the only left row, if this node has the row with its key at once.
+async fn match_local<'p>(
+    scan: &Scan,
+    key: &[u8],
+    outer: &Outer,
+    exec: &mut Exec<'_>,
+) -> Result<Option<Matches<'p>>> {
+    let mut rows = Vec::new();
+    if read_rows(scan, once(key), exec, |row| rows = vec![row])?.is_none() {
+        return Ok(None);
+    }
+    if let (Some(filter), [row]) = (&scan.filter, &rows[..])
+        && !exec.compute(filter, row, outer).await?.is_true()
+    {
+        rows.clear();
+        exec.note(place_of(scan), |scan| scan.left_out += 1);
+    }
+    Ok(Some(Matches { rows, rest: None }))
+}
+
 /// The key of the only row that a scan [asks for](Scan::reads_one_key). None if a part of it is NULL.
 pub async fn key_of(scan: &Scan, outer: &Outer, exec: &mut Exec<'_>) -> Result<Option<Bytes>> {
-    debug_assert!(scan.facts().reads_one_key);
     let mut key = KeyBuilder::default();
-    for (values, column) in scan.access.prefix.iter().zip(&scan.table.rows.columns) {
+    Ok(build_key_of(scan, outer, &mut key, exec).await?.then(|| key.finish()))
+}
+
+/// The same in an existing allocation.
+pub(super) async fn build_key_of(
+    scan: &Scan,
+    outer: &Outer,
+    key: &mut KeyBuilder,
+    exec: &mut Exec<'_>,
+) -> Result<bool> {
+    debug_assert!(scan.facts().reads_one_key);
+    key.clear();
+    for (values, part) in scan.access.prefix.iter().zip(&scan.facts().parts) {
         let value = exec.compute(&values.exprs()[0], &[], outer).await?;
         if value.is_null() {
-            return Ok(None);
+            return Ok(false);
         }
-        key.push(&value, scan.table.part(column));
+        key.push(&value, *part);
     }
-    Ok(Some(key.finish()))
+    Ok(true)
 }
 
 /// The row that has these values in a unique index, if there is one. Of its large values, only those of key columns are loaded.

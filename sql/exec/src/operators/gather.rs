@@ -1,6 +1,7 @@
 //! Helpers shared by sorting, grouping and window functions: evaluation of expressions over many rows, and row comparison.
 
 use super::{Exec, Outer};
+use smallvec::SmallVec;
 use std::cmp::Ordering;
 use trandb_sql_expr::plan::{Expr, SortKey};
 use trandb_sql_types::error::Result;
@@ -14,13 +15,13 @@ pub(super) fn compare_all(left: &[Value], right: &[Value]) -> Ordering {
 
 /// Expressions that are computed for many rows.
 pub(super) struct Each<'p> {
-    exprs: Vec<&'p Expr>,
+    exprs: SmallVec<[&'p Expr; 4]>,
     needs_database: bool,
 }
 
 impl<'p> Each<'p> {
     pub(super) fn new(exprs: impl IntoIterator<Item = &'p Expr>) -> Self {
-        let exprs: Vec<&Expr> = exprs.into_iter().collect();
+        let exprs: SmallVec<[&Expr; 4]> = exprs.into_iter().collect();
         let needs_database = exprs.iter().any(|expr| expr.needs_database());
         Self { exprs, needs_database }
     }

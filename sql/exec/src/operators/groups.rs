@@ -11,6 +11,7 @@ use trandb_sql_types::budget::{STEP, spend};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::hashing::{ByHash, hash};
 
+use smallvec::{SmallVec, smallvec};
 use std::borrow::Cow;
 use trandb_sql_types::value::{Row, Value, equal};
 
@@ -40,6 +41,8 @@ pub(super) fn keeps_all(kind: AggregateKind) -> bool {
 
 /// The expressions that an aggregate evaluates for each row.
 struct Input<'p> {
+    /// Set if it only accumulates the values of this column.
+    column: Option<usize>,
     filter: Each<'p>,
     args: Each<'p>,
     order: Each<'p>,
@@ -47,7 +50,9 @@ struct Input<'p> {
 
 impl<'p> Input<'p> {
     fn new(aggregate: &'p Aggregate) -> Self {
+        let is_plain = aggregate.filter.is_none() && !waits(aggregate) && !keeps_all(aggregate.kind);
         Self {
+            column: if let ([arg], true) = (&aggregate.args[..], is_plain) { arg.as_column() } else { None },
             filter: Each::new(aggregate.filter.as_deref()),
             args: Each::new(&aggregate.args),
             order: Each::of_keys(&aggregate.order),
@@ -93,6 +98,11 @@ impl<'p> Groups<'p> {
         Self { grouping, outer, has_begun: false, is_partial: false, waiting: Vec::new(), rows, bytes: 0 }
     }
 
+    /// Whether it has returned all rows, and holds no memory.
+    pub(super) fn has_ended(&self) -> bool {
+        self.has_begun && self.rows.len() == 0 && self.waiting.is_empty() && self.bytes == 0
+    }
+
     pub(super) async fn next(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
         loop {
             let batch: Vec<Row> = self.rows.by_ref().take(BATCH).collect();
@@ -122,8 +132,10 @@ impl<'p> Groups<'p> {
     async fn gather(&mut self, mut source: Source<'p>, depth: u32, exec: &mut Exec<'_>) -> Result<Vec<Row>> {
         let (grouping, outer) = (self.grouping, &self.outer);
         let mut spilled_rows: Vec<SpilledRows> = Vec::new();
+        let is_one_group = grouping.groups.is_empty() && grouping.sets.is_none();
         let sets = match &grouping.sets {
             Some(sets) => sets.clone(),
+            None if is_one_group => Vec::new(),
             None => vec![(0..grouping.groups.len()).collect()],
         };
         let by = Each::new(&grouping.groups);
@@ -133,12 +145,12 @@ impl<'p> Groups<'p> {
         let by_first =
             self.is_partial || grouping.sets.is_none() && grouping.groups.iter().enumerate().all(is_first);
         let inputs: Vec<Input<'_>> = grouping.aggregates.iter().map(Input::new).collect();
-        let is_one_group = grouping.groups.is_empty() && grouping.sets.is_none();
-        let mut groups: Vec<Group> = Vec::new();
+        let mut groups =
+            Vec::from_iter(is_one_group.then(|| new_group(Row::new(), &[], &grouping.aggregates)));
         let mut by_hash: Vec<ByHash<usize>> = sets.iter().map(|_| ByHash::default()).collect();
         // Buffers that are reused for each row.
         let (mut all, mut args, mut order) = (Row::new(), Row::new(), Row::new());
-        let mut of_row = Vec::with_capacity(sets.len());
+        let mut of_row: SmallVec<[usize; 4]> = smallvec![0];
         loop {
             let rows = match &mut source {
                 Source::Plan(running) => running.next(exec).await?,
@@ -151,9 +163,8 @@ impl<'p> Groups<'p> {
                 if !by_first {
                     by.compute(&row, outer, exec, &mut all).await?;
                 }
-                let has_group = is_one_group && !groups.is_empty();
-                of_row.truncate(usize::from(has_group));
-                for (set, by_hash) in sets.iter().zip(&mut by_hash).filter(|_| !has_group) {
+                of_row.truncate(usize::from(is_one_group));
+                for (set, by_hash) in sets.iter().zip(&mut by_hash) {
                     let in_set = |(at, value): (usize, &Value)| {
                         if set.contains(&at) { value.clone() } else { Value::Null }
                     };
@@ -211,6 +222,10 @@ impl<'p> Groups<'p> {
                 // For partial groups, the fragment has already evaluated the aggregate inputs.
                 let inputs = if self.is_partial { &[][..] } else { &inputs };
                 for (at, (aggregate, input)) in grouping.aggregates.iter().zip(inputs).enumerate() {
+                    if let (Some(column), &[group]) = (input.column, &of_row[..]) {
+                        groups[group].aggregates[at].accumulator.add(&row[column..=column])?;
+                        continue;
+                    }
                     if aggregate.filter.is_some() && !input.filter.hold(&row, outer, exec).await? {
                         continue;
                     }
@@ -245,7 +260,7 @@ impl<'p> Groups<'p> {
                 self.waiting.push((rows, depth + 1));
             }
         }
-        // Without `GROUP BY` there is one result row, even for empty input.
+        // An empty grouping set has one result row, even for empty input.
         if groups.is_empty() {
             let nothing = || new_group(vec![Value::Null; grouping.groups.len()], &[], &grouping.aggregates);
             groups.extend(sets.iter().filter(|set| set.is_empty()).map(|_| nothing()));

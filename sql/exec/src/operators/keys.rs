@@ -2,10 +2,12 @@
 
 use super::{Exec, Outer};
 use bytes::Bytes;
+use smallvec::{SmallVec, smallvec};
 use trandb_sql_catalog::definitions::{IndexMethod, Table};
 pub(super) use trandb_sql_catalog::encoding::after;
 use trandb_sql_catalog::encoding::{KeyBuilder, Part};
 use trandb_sql_catalog::index::kind_of;
+use trandb_sql_expr::eval::eval_integers;
 use trandb_sql_expr::plan::{Access, Bound, KeyValues, Scan};
 use trandb_sql_types::budget::{STEP, reserve};
 use trandb_sql_types::data_types::Type;
@@ -36,9 +38,19 @@ pub(super) async fn keys_of(
     outer: &Outer,
     exec: &mut Exec<'_>,
 ) -> Result<Vec<Keys>> {
-    let parts = table.parts(access.index_of(table));
-    let mut prefixes = vec![KeyBuilder::default()];
-    for (values, part) in access.prefix.iter().zip(&parts) {
+    keys_with_parts(table, (access, &table.parts(access.index_of(table))), row, outer, exec).await
+}
+
+/// The same with the parts of the path's index.
+pub(super) async fn keys_with_parts(
+    table: &Table,
+    (access, parts): (&Access, &[Part]),
+    row: &[Value],
+    outer: &Outer,
+    exec: &mut Exec<'_>,
+) -> Result<Vec<Keys>> {
+    let mut prefixes: SmallVec<[KeyBuilder; 1]> = smallvec![KeyBuilder::default()];
+    for (values, part) in access.prefix.iter().zip(parts) {
         let value = match values {
             KeyValues::Null => Value::Null,
             KeyValues::One(expr) => match exec.compute(expr, row, outer).await? {
@@ -48,7 +60,7 @@ pub(super) async fn keys_of(
             many => {
                 let values = Box::pin(values_of(many, row, outer, exec)).await?;
                 reserve(values.len() * 8 * STEP)?;
-                let extend = |value: &Value| extended(&prefixes[0], std::slice::from_ref(value), &[*part]);
+                let extend = |value: &Value| prefixes[0].extended(std::slice::from_ref(value), [*part]);
                 prefixes = values.iter().filter(|value| !value.is_null()).map(extend).collect();
                 continue;
             }
@@ -57,26 +69,29 @@ pub(super) async fn keys_of(
     }
     if access.index.is_some() && !access.prefix.is_empty() {
         let kind = kind_of(access.index_of(table));
-        prefixes = prefixes.into_iter().map(|values| kind.search_key(values)).collect();
+        prefixes.iter_mut().for_each(|prefix| *prefix = kind.search_key(std::mem::take(prefix)));
     }
 
-    let mut keys: Vec<Keys> = if access.is_whole_key(table) {
-        prefixes.into_iter().map(|key| Keys::One(key.finish())).collect()
+    let mut keys = Vec::with_capacity(prefixes.len());
+    if access.is_whole_key(table) {
+        keys.extend(prefixes.iter_mut().map(|key| Keys::One(std::mem::take(key).finish())));
     } else {
         let (parts, mut ends) = (&parts[access.prefix.len()..], [None, None]);
         for (is_upper, bound) in [(false, &access.lower), (true, &access.upper)] {
             if let Some(bound) = bound {
-                let end = Box::pin(end_of(bound, parts[0].ty, is_upper, row, outer, exec)).await?;
+                let end = end_of(bound, parts[0].ty, is_upper, row, outer, exec).await?;
                 if end.is_none() {
                     return Ok(Vec::new());
                 }
                 ends[usize::from(is_upper)] = end;
             }
         }
-        prefixes.iter().filter_map(|prefix| range(prefix, parts, &ends, access.skips_nulls)).collect()
-    };
-    keys.sort_unstable();
-    keys.dedup();
+        keys.extend(prefixes.iter().filter_map(|prefix| range(prefix, parts, &ends, access.skips_nulls)));
+    }
+    if keys.len() > 1 {
+        keys.sort_unstable();
+        keys.dedup();
+    }
     Ok(keys)
 }
 
@@ -86,9 +101,11 @@ pub(super) fn keys_by_token(scan: &Scan, outer: &Outer, exec: &Exec<'_>) -> Opti
     let (lower, upper) =
         access.lower.as_ref().zip(access.upper.as_ref()).filter(|_| access.prefix.is_empty())?;
     let index = access.index_of(table);
+    let partitions = exec.database.partition_count(&index.keyspace);
     let (part, is_point) = (table.part(index.columns.first()?), index.is_unique && index.columns.len() == 1);
     // Ordered ranges would be read one after the other.
-    if !part.ty.is_integer()
+    if partitions < 2
+        || !part.ty.is_integer()
         || index.options.method != IndexMethod::Btree
         || index.options.is_local
         || !is_point && scan.order.is_some()
@@ -99,11 +116,11 @@ pub(super) fn keys_by_token(scan: &Scan, outer: &Outer, exec: &Exec<'_>) -> Opti
     let first = integer_of(lower, outer, exec)?.checked_add((!lower.is_included).into())?;
     let last = integer_of(upper, outer, exec)?.checked_sub((!upper.is_included).into())?;
     let count = usize::try_from(last.checked_sub(first)?).ok()?.checked_add(1)?;
-    if count > TOKENS_MAX || count >= exec.database.partition_count(&index.keyspace) {
+    if count > TOKENS_MAX || count >= partitions {
         return None;
     }
     let keys_of = |number| {
-        let key = extended(&KeyBuilder::default(), &[Value::Int(number)], &[part]).finish();
+        let key = KeyBuilder::default().extended(&[Value::Int(number)], [part]).finish();
         if is_point { Keys::One(key) } else { Keys::Range(key.clone(), after(&key)) }
     };
     let mut keys: Vec<Keys> = (first..=last).map(keys_of).collect();
@@ -113,6 +130,7 @@ pub(super) fn keys_by_token(scan: &Scan, outer: &Outer, exec: &Exec<'_>) -> Opti
 
 fn integer_of(bound: &Bound, outer: &Outer, exec: &Exec<'_>) -> Option<i64> {
     match &bound.exprs[..] {
+        [expr] if let Some(Value::Int(number)) = eval_integers(expr, &[], exec.params) => Some(number),
         [expr] if expr.ty.is_integer() && expr.is_movable() => exec.value(expr, &[], outer).ok()?.as_int(),
         _ => None,
     }
@@ -193,30 +211,24 @@ fn local_bound(time: i64, from: Type, to: Type, is_upper: bool) -> Value {
     }
 }
 
-fn extended(prefix: &KeyBuilder, values: &[Value], parts: &[Part]) -> KeyBuilder {
-    let mut key = prefix.clone();
-    values.iter().zip(parts).for_each(|(value, part)| key.push(value, *part));
-    key
-}
-
 /// The keys with a prefix whose next columns are within bounds. None if there can be none.
 fn range(prefix: &KeyBuilder, parts: &[Part], [lower, upper]: &[End; 2], skips_nulls: bool) -> Option<Keys> {
     // NULL sorts after all values, so it is the exclusive upper bound of any comparison.
-    let null = (skips_nulls || lower.is_some()).then(|| (vec![Value::Null], false));
-    let upper = upper.as_ref().or(null.as_ref());
+    let null = (skips_nulls || lower.is_some()).then_some((&[Value::Null][..], false));
+    let [lower, upper] =
+        [lower, upper].map(|end| end.as_ref().map(|(values, is_included)| (&values[..], *is_included)));
+    let upper = upper.or(null);
     let is_descending = parts.first().is_some_and(|part| part.descending);
-    let (first, last) = if is_descending { (upper, lower.as_ref()) } else { (lower.as_ref(), upper) };
+    let (first, last) = if is_descending { (upper, lower) } else { (lower, upper) };
 
-    let key = |values: &[Value]| extended(prefix, values, parts).finish();
-    let start = match first {
-        None => key(&[]),
-        Some((values, true)) => key(values),
-        Some((values, false)) => after(&key(values))?,
+    let key = |values: &[Value]| prefix.extended(values, parts.iter().copied());
+    let start = match first.unwrap_or((&[], true)) {
+        (values, true) => key(values).finish(),
+        (values, false) => key(values).finish_after()?,
     };
-    let end = match last {
-        None => after(&key(&[])),
-        Some((values, true)) => after(&key(values)),
-        Some((values, false)) => Some(key(values)),
+    let end = match last.unwrap_or((&[], true)) {
+        (values, true) => key(values).finish_after(),
+        (values, false) => Some(key(values).finish()),
     };
     end.as_ref().is_none_or(|end| start < *end).then_some(Keys::Range(start, end))
 }

@@ -3,9 +3,8 @@
 use super::Exec;
 use bytes::Bytes;
 use std::slice::from_ref;
-use std::sync::Arc;
 use std::time::Duration;
-use trandb_sql_catalog::store::{Lock, Values};
+use trandb_sql_catalog::store::{KeyspaceName, Lock, Values};
 use trandb_sql_expr::plan::LockWait;
 use trandb_sql_types::error::Result;
 
@@ -14,14 +13,14 @@ impl Exec<'_> {
     ///
     /// # Errors
     /// `55P03` after the `lock_timeout`, `57014` if the statement is cancelled, `40P01` if it is the victim of a deadlock.
-    pub async fn lock(&mut self, keyspace: &Arc<str>, key: &Bytes, lock: Lock) -> Result<Option<Bytes>> {
+    pub async fn lock(&mut self, keyspace: &KeyspaceName, key: &Bytes, lock: Lock) -> Result<Option<Bytes>> {
         Ok(self.store.lock(keyspace, from_ref(key), lock).await?.pop().flatten())
     }
 
     /// The same, but returns `None` if the lock is held and `wait` forbids waiting.
     pub async fn try_lock(
         &mut self,
-        keyspace: &Arc<str>,
+        keyspace: &KeyspaceName,
         key: &Bytes,
         lock: Lock,
         wait: LockWait,
@@ -33,7 +32,7 @@ impl Exec<'_> {
     /// The same for several keys.
     pub(crate) async fn try_lock_all(
         &mut self,
-        keyspace: &Arc<str>,
+        keyspace: &KeyspaceName,
         keys: &[Bytes],
         lock: Lock,
         wait: LockWait,

@@ -20,6 +20,7 @@ mod groups;
 mod join;
 mod key_set;
 mod keys;
+mod local_rows;
 mod locking;
 mod lookup;
 mod measured;
@@ -68,7 +69,7 @@ use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock};
 use trandb_memory::{Charge, Kind as MemoryKind};
-use trandb_sql_expr::eval::{Context, Slot, eval};
+use trandb_sql_expr::eval::{Context, Slot, eval, eval_integers};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{Expr, Kind, Plan};
 use trandb_sql_types::budget::{Allowance, TURN, yield_now};
@@ -238,7 +239,7 @@ impl<'a> Exec<'a> {
     /// # Errors
     /// Errors in the expression.
     pub fn value(&self, expr: &Expr, row: &[Value], outer: &Outer) -> Result<Value> {
-        eval(expr, row, self.context(outer))
+        eval_integers(expr, row, self.params).map_or_else(|| eval(expr, row, self.context(outer)), Ok)
     }
 
     fn context<'c>(&'c self, outer: &'c Outer) -> Context<'c> {
@@ -271,7 +272,10 @@ impl<'a> Exec<'a> {
             let mut all = Vec::new();
             while let Some(mut rows) = running.next(self).await? {
                 self.charge(weight(&rows))?;
-                all.append(&mut rows);
+                match all.is_empty() {
+                    true => all = rows,
+                    false => all.append(&mut rows),
+                }
             }
             Ok(all)
         })

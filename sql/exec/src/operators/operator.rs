@@ -20,7 +20,7 @@ use super::window::Windows;
 use super::{BATCH, Exec, Outer, place_of_node};
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
-use trandb_api::boxed;
+use trandb_api::{Immediate, boxed};
 use trandb_sql_expr::functions::variables::TransitionRows;
 use trandb_sql_expr::plan::{Expr, Kind, Plan};
 use trandb_sql_expr::pushdown::{RuntimeFilter, Step};
@@ -337,12 +337,26 @@ impl<'p> Operator<'p> {
         true
     }
 
+    /// Whether it has no further rows for certain.
+    fn has_ended(&self) -> bool {
+        match &self.state {
+            State::Scan(scan) => scan.has_ended(),
+            State::Project(project) => project.is_idle() && project.input.has_ended(),
+            State::Groups(groups) => groups.has_ended(),
+            State::Limit { left, .. } => matches!(left, Some((_, 0))),
+            _ => false,
+        }
+    }
+
     /// Returns the next batch, which is never empty, or `None` at the end.
     ///
     /// # Errors
     /// Expression and database errors.
-    pub fn next<'a>(&'a mut self, exec: &'a mut Exec<'_>) -> BoxFuture<'a, Result<Option<Vec<Row>>>> {
-        boxed(|| async move {
+    pub fn next<'a>(&'a mut self, exec: &'a mut Exec<'_>) -> Immediate<'a, Result<Option<Vec<Row>>>> {
+        if self.has_ended() && exec.measured.is_none() {
+            return Immediate::ready(Ok(None));
+        }
+        Immediate::waiting(|| async move {
             let began = exec.measuring_time();
             loop {
                 // Large futures are boxed separately, because this one is created several times for each small query.

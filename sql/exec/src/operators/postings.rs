@@ -10,10 +10,9 @@ use super::{Exec, Outer};
 use bytes::Bytes;
 use std::cmp::Reverse;
 use std::collections::VecDeque;
-use std::sync::Arc;
 use trandb_sql_catalog::definitions::Table;
 use trandb_sql_catalog::index::{TokenQuery, row_key_of};
-use trandb_sql_catalog::store::{Range, ReadMode};
+use trandb_sql_catalog::store::{KeyspaceName, Range, ReadMode};
 use trandb_sql_expr::functions::trigram::threshold;
 use trandb_sql_expr::plan::Access;
 use trandb_sql_types::budget::{STEP, spend};
@@ -111,7 +110,7 @@ impl Condition {
 
 /// A running search.
 pub(super) struct Postings {
-    keyspace: Arc<str>,
+    keyspace: KeyspaceName,
     lists: Vec<List>,
     condition: Condition,
     /// All candidates before it have been found.

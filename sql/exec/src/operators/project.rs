@@ -25,9 +25,14 @@ impl<'p> Project<'p> {
         Self { input, exprs, waiting: Vec::new().into_iter(), expanding: None }
     }
 
+    /// Whether it has returned all results for the rows of its input so far.
+    pub(super) fn is_idle(&self) -> bool {
+        self.waiting.len() == 0 && self.expanding.is_none()
+    }
+
     /// Returns the next batch, which may be empty, or `None` at the end.
     pub(super) async fn next(&mut self, outer: &Outer, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
-        if self.waiting.len() == 0 && self.expanding.is_none() {
+        if self.is_idle() {
             let Some(rows) = self.input.next(exec).await? else { return Ok(None) };
             self.waiting = rows.into_iter();
         }
@@ -84,6 +89,12 @@ fn selected_width(exprs: &[Expr]) -> Option<usize> {
 fn select(columns: &[Expr], mut row: Row) -> Row {
     let positions = || columns.iter().filter_map(Expr::as_column);
     if positions().eq(0..row.len()) {
+        return row;
+    }
+    // Ascending columns move within the row, unless most of its memory would stay unused.
+    if positions().is_sorted() && row.capacity() <= 2 * columns.len() + 2 {
+        positions().enumerate().for_each(|(to, from)| row.swap(to, from));
+        row.truncate(columns.len());
         return row;
     }
     let mut selected = Row::with_capacity(columns.len());

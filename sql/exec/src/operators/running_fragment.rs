@@ -9,7 +9,7 @@ use bytes::Bytes;
 use futures_util::future::{BoxFuture, Either, select};
 use std::sync::Arc;
 use trandb_sql_catalog::encoding::{Loaded, Pointer};
-use trandb_sql_catalog::store::{Range, ReadMode};
+use trandb_sql_catalog::store::{KeyspaceName, Range, ReadMode};
 use trandb_sql_expr::pushdown::{
     Count, Found, Fragment, FragmentResults, PackedPage, PageSource, Progress, Run,
 };
@@ -223,14 +223,14 @@ impl PageSource for Exec<'_> {
         })
     }
 
-    fn get_all(&mut self, keyspace: Arc<str>, keys: Vec<Bytes>) -> BoxFuture<'_, Result<Loaded>> {
+    fn get_all(&mut self, keyspace: KeyspaceName, keys: Vec<Bytes>) -> BoxFuture<'_, Result<Loaded>> {
         Box::pin(async move {
             let values = self.store.get_all(&keyspace, &keys, ReadMode::Snapshot).await?;
             Ok(keys.into_iter().zip(values).filter_map(|(key, value)| Some((key, value?))).collect())
         })
     }
 
-    fn load(&mut self, keyspace: Arc<str>, pointers: Vec<Pointer>) -> BoxFuture<'_, Result<Loaded>> {
+    fn load(&mut self, keyspace: KeyspaceName, pointers: Vec<Pointer>) -> BoxFuture<'_, Result<Loaded>> {
         Box::pin(async move {
             let mut loaded = fetch(&mut self.store, &keyspace, pointers.clone(), ReadMode::Snapshot).await?;
             fetch_newer(&mut self.store, &keyspace, pointers, &mut loaded).await?;

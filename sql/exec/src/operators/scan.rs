@@ -2,7 +2,8 @@
 
 use super::fetch::{Entries, KEYS_PER_REQUEST, RANGES_PER_REQUEST, get, rows_of};
 use super::gather::Each;
-use super::keys::{Keys, keys_by_token, keys_in_range, keys_of};
+use super::keys::{Keys, keys_by_token, keys_in_range, keys_of, keys_with_parts};
+use super::local_rows::{read_rows, rows_of_entries};
 use super::postings::Postings;
 use super::pushdown::{Pipeline, portable};
 use super::running_fragment::RunningFragment;
@@ -11,8 +12,11 @@ use super::{Exec, Outer, place_of};
 use crate::operators::pushdown::is_long;
 use bytes::Bytes;
 use std::collections::{BTreeSet, VecDeque};
+use std::iter::once;
+use trandb_api::boxed;
 use trandb_sql_catalog::index::RowKeys;
 use trandb_sql_catalog::large::limit_values;
+use trandb_sql_catalog::store::PackedEntries;
 use trandb_sql_catalog::store::{Range, ReadMode};
 use trandb_sql_catalog::stored::StoredRow;
 use trandb_sql_expr::plan::{Access, Direction, Expr, KeyValues, Scan};
@@ -51,6 +55,8 @@ pub(crate) struct ScanState<'p> {
     has_begun: bool,
     /// The rows within the keys of the scan's own access path need no filter.
     is_filter_implied: bool,
+    /// No page so far has needed more than this node's replica.
+    is_local: bool,
     /// The keys that are still to be read, in order.
     unread: VecDeque<(&'p Access, Keys)>,
     /// The unfinished searches.
@@ -81,6 +87,7 @@ impl<'p> ScanState<'p> {
             outer,
             has_begun: false,
             is_filter_implied: false,
+            is_local: true,
             unread: VecDeque::new(),
             searches: Vec::new(),
             nearest: None,
@@ -128,15 +135,15 @@ impl<'p> ScanState<'p> {
         let Scan { table, access, order, .. } = self.scan;
         // In another mode, a row may be read later than its index entry.
         self.is_filter_implied = self.scan.facts().is_filter_implied && self.read_mode == ReadMode::Snapshot;
-        for path in std::iter::once(access).chain(&access.union) {
+        for path in once(access).chain(&access.union) {
             exec.count_scans(table, path, 1);
             if path.searches.is_empty() && path.spatial.is_none() {
-                let keys = match std::ptr::eq(path, access)
-                    .then(|| keys_by_token(self.scan, &self.outer, exec))
-                    .flatten()
-                {
-                    Some(keys) => keys,
-                    None => keys_of(table, path, &[], &self.outer, exec).await?,
+                let keys = if !std::ptr::eq(path, access) {
+                    boxed(|| keys_of(table, path, &[], &self.outer, exec)).await?
+                } else if let Some(keys) = keys_by_token(self.scan, &self.outer, exec) {
+                    keys
+                } else {
+                    keys_with_parts(table, (path, &self.scan.facts().parts), &[], &self.outer, exec).await?
                 };
                 self.unread.extend(keys.into_iter().map(|keys| (path, keys)));
             } else if !Box::pin(self.begin_search(path, exec)).await? {
@@ -308,7 +315,73 @@ impl<'p> ScanState<'p> {
         Ok(Some((access, entries.unwrap_or_default())))
     }
 
-    async fn filter(&mut self, rows: Vec<StoredRow>, exec: &mut Exec<'_>) -> Result<Vec<StoredRow>> {
+    /// Reads the next page of its one key or range, with the rows of its entries, if this node has them at once. They are not filtered yet.
+    fn next_local(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
+        let (scan, limit) = (self.scan, self.page_size);
+        let is_plain = self.is_local
+            && self.unread.len() == 1
+            && self.read_mode == ReadMode::Snapshot
+            && self.nearest.is_none()
+            && !scan.access.is_combined()
+            && scan.row_reader().is_some();
+        let Some((_, keys)) =
+            self.unread.front_mut().filter(|(access, _)| is_plain && std::ptr::eq(*access, &scan.access))
+        else {
+            return Ok(None);
+        };
+        let (keyspace, is_backward) =
+            (&scan.access.index_of(&scan.table).keyspace, scan.order == Some(Direction::Backward));
+        let (mut rows, mut entries) = (Vec::new(), PackedEntries::default());
+        let read = match &*keys {
+            Keys::One(key) if scan.access.index.is_none() => {
+                read_rows(scan, once(&key[..]), exec, |row| rows = vec![row])?
+            }
+            Keys::One(key) => {
+                exec.store.read_local(keyspace, once(&key[..]), ReadMode::Snapshot, |key, value| {
+                    value.into_iter().for_each(|value| entries.push(key, value));
+                })
+            }
+            Keys::Range(start, end) => {
+                let range = Range {
+                    keyspace: keyspace.clone(),
+                    start: start.clone(),
+                    end: end.clone(),
+                    limit,
+                    read_mode: ReadMode::Snapshot,
+                };
+                exec.store.scan_local(range, is_backward).map(|page| entries = page)
+            }
+        };
+        let rows = match read {
+            Some(()) if entries.ends.is_empty() => Some(rows),
+            Some(()) => rows_of_entries(scan, &entries, exec)?,
+            None => None,
+        };
+        self.is_local = rows.is_some();
+        if self.is_local {
+            (self.page_size, self.pages) = ((4 * limit).clamp(PAGE_MIN, PAGE_MAX), self.pages + 1);
+            match (keys, entries.next(is_backward)) {
+                (Keys::Range(start, end), Some(next)) => {
+                    if is_backward {
+                        *end = Some(next)
+                    } else {
+                        *start = next
+                    }
+                    self.page_size =
+                        self.page_size.min(exec.next_page_size(entries.ends.len(), entries.bytes.len()));
+                }
+                _ => self.unread.clear(),
+            }
+        }
+        Ok(rows)
+    }
+
+    async fn filter<R: Send>(
+        &mut self,
+        rows: Vec<R>,
+        values_of: fn(&R) -> &Row,
+        exec: &mut Exec<'_>,
+    ) -> Result<Vec<R>> {
         let Some(filter) = self.scan.filter.as_ref().filter(|_| !self.is_filter_implied) else {
             return Ok(rows);
         };
@@ -319,22 +392,53 @@ impl<'p> ScanState<'p> {
         let filter = Each::new([filter]);
         let mut passed = Vec::with_capacity(rows.len());
         for row in rows {
-            if filter.hold(&row.values, &self.outer, exec).await? {
+            if filter.hold(values_of(&row), &self.outer, exec).await? {
                 passed.push(row);
             }
         }
         Ok(passed)
     }
 
-    /// The next rows with their keys, perhaps none as yet. None at the end.
-    pub(crate) async fn next_stored(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<StoredRow>>> {
+    /// Filters the rows of a page. None if the caller should go on with the next one.
+    async fn end_page<R: Send>(
+        &mut self,
+        rows: Vec<R>,
+        values_of: fn(&R) -> &Row,
+        exec: &mut Exec<'_>,
+    ) -> Result<Option<Vec<R>>> {
+        let count = rows.len();
+        exec.pause(count).await?;
+        let found = self.filter(rows, values_of, exec).await?;
+        exec.note(place_of(self.scan), |scan| scan.left_out += (count - found.len()) as u64);
+        Ok((!found.is_empty() || self.pages == LOCAL_PAGES).then_some(found))
+    }
+
+    /// Begins the scan, unless it has begun. A repeated one may instead return all its rows from a cache.
+    async fn start(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<StoredRow>>> {
         if !std::mem::replace(&mut self.has_begun, true) {
             if !self.outer.is_empty()
                 && let Some(rows) = exec.look_up(self.scan, &self.outer).await?
             {
-                return Ok(Some(self.filter(rows, exec).await?).filter(|found| !found.is_empty()));
+                return boxed(|| self.filter(rows, |row| &row.values, exec)).await.map(Some);
             }
             self.begin(exec).await?;
+        }
+        Ok(None)
+    }
+
+    /// Whether it has no further rows for certain.
+    pub(super) fn has_ended(&self) -> bool {
+        self.has_begun
+            && self.unread.is_empty()
+            && self.searches.is_empty()
+            && self.nearest.is_none()
+            && self.sent.is_none()
+    }
+
+    /// The next rows with their keys, perhaps none as yet. None at the end.
+    pub(crate) async fn next_stored(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<StoredRow>>> {
+        if let Some(rows) = self.start(exec).await? {
+            return Ok(Some(rows).filter(|rows| !rows.is_empty()));
         }
         if let Some(nearest) = &mut self.nearest {
             if let Some(rows) = Box::pin(nearest.next(exec)).await? {
@@ -358,11 +462,7 @@ impl<'p> ScanState<'p> {
             #[allow(clippy::filter_map_identity, reason = "unlike `flatten`, it reuses the allocation")]
             let mut rows: Vec<StoredRow> = rows.into_iter().filter_map(|row| row).collect();
             self.remove_returned(access, &mut rows, key_set_max(exec));
-            let count = rows.len();
-            exec.pause(count).await?;
-            let found = self.filter(rows, exec).await?;
-            exec.note(place_of(self.scan), |scan| scan.left_out += (count - found.len()) as u64);
-            if !found.is_empty() || self.pages == LOCAL_PAGES {
+            if let Some(found) = self.end_page(rows, |row| &row.values, exec).await? {
                 return Ok(Some(found));
             }
         }
@@ -433,9 +533,19 @@ impl<'p> ScanState<'p> {
             Box::pin(self.push_down(exec)).await?;
         }
         if let Some(sent) = &mut self.sent {
-            return sent.next(exec).await;
+            return boxed(|| sent.next(exec)).await;
         }
-        let rows = self.next_stored(exec).await?;
+        let rows = match self.start(exec).await? {
+            Some(rows) => Some(rows).filter(|rows| !rows.is_empty()),
+            None => {
+                while let Some(rows) = self.next_local(exec)? {
+                    if let Some(found) = self.end_page(rows, |row| row, exec).await? {
+                        return Ok(Some(found));
+                    }
+                }
+                if self.has_ended() { None } else { boxed(|| self.next_stored(exec)).await? }
+            }
+        };
         Ok(rows.map(|rows| {
             // `collect` would reuse the allocation and shrink it, which is slower than a new one.
             let mut values = Vec::with_capacity(rows.len());

@@ -1,7 +1,11 @@
 //! Runs a query that returns at most one row without an operator tree: a lookup by primary key, or a `SELECT` without `FROM`.
 
-use super::fetch::{decode, key_of, load_and_decode};
+use super::fetch::{build_key_of, decode, load_and_decode};
+use super::local_rows::read_rows;
 use super::{Exec, NO_OUTER, Outer};
+use bytes::Bytes;
+use std::iter::once;
+use trandb_api::boxed;
 use trandb_sql_catalog::encoding::has_pointers;
 use trandb_sql_catalog::store::ReadMode;
 use trandb_sql_expr::plan::{Expr, Plan, Scan, returns_sets};
@@ -61,20 +65,31 @@ impl<'p> SingleRowQuery<'p> {
 
 async fn look_up(scan: &Scan, outer: &Outer, exec: &mut Exec<'_>) -> Result<Option<Row>> {
     exec.count_scans(&scan.table, &scan.access, 1);
-    let Some(key) = key_of(scan, outer, exec).await? else { return Ok(None) };
-    let Some(value) = exec.store.get(&scan.table.rows.keyspace, &key, ReadMode::Snapshot).await? else {
-        return Ok(None);
-    };
-    let row = if has_pointers(&value) {
-        let loading = load_and_decode(scan, vec![key], vec![Some(value)], ReadMode::Snapshot, exec);
-        let Some(row) = Box::pin(loading).await?.pop().flatten() else { return Ok(None) };
-        row.values
-    } else {
-        decode(scan, key, value)?.values
-    };
+    let (mut key, mut found) = (std::mem::take(&mut exec.store.spare_key), None);
+    if build_key_of(scan, outer, &mut key, exec).await?
+        && read_rows(scan, once(key.as_bytes()), exec, |row| found = Some(row))?.is_none()
+    {
+        found = boxed(|| fetch(scan, std::mem::take(&mut key).finish(), exec)).await?;
+    }
+    exec.store.spare_key = key;
+    let Some(row) = found else { return Ok(None) };
     let condition_holds = match &scan.filter {
         Some(filter) if !scan.facts().is_filter_implied => exec.compute(filter, &row, outer).await?.is_true(),
         _ => true,
     };
     Ok(condition_holds.then_some(row))
+}
+
+async fn fetch(scan: &Scan, key: Bytes, exec: &mut Exec<'_>) -> Result<Option<Row>> {
+    let value = exec.store.get(&scan.table.rows.keyspace, &key, ReadMode::Snapshot).await?;
+    let row = match value {
+        Some(value) if has_pointers(&value) => {
+            Box::pin(load_and_decode(scan, vec![key], vec![Some(value)], ReadMode::Snapshot, exec))
+                .await?
+                .pop()
+                .flatten()
+        }
+        value => value.map(|value| decode(scan, key, value)).transpose()?,
+    };
+    Ok(row.map(|row| row.values))
 }

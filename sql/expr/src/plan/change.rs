@@ -2,8 +2,10 @@
 
 use super::{Derived, Expr, LockWait, Plan};
 use std::any::Any;
+use std::sync::OnceLock;
 use std::sync::{Arc, Mutex, Weak};
 use trandb_sql_catalog::definitions::{Catalog, ObjectId, Table, TriggerEvent};
+use trandb_sql_catalog::row_patch::RowPatch;
 use trandb_sql_catalog::store::LockMode;
 use trandb_sql_types::error::SqlError;
 
@@ -36,6 +38,7 @@ pub struct ChangeFacts {
     /// See [`Change::updated_places`].
     pub updated_places: Vec<usize>,
     pub target: Mutex<Option<BoundTarget>>,
+    patch: OnceLock<Option<RowPatch>>,
 }
 
 /// A catalog, and the executor's form of a change's target in it.
@@ -126,7 +129,14 @@ impl Change {
             has_late_ctes: !self.source().late_ctes().is_empty(),
             updated_places: self.updated_places(),
             target: Mutex::default(),
+            patch: OnceLock::new(),
         }
+    }
+
+    /// The columns that it needs, if it is an `UPDATE` that may leave the others encoded.
+    #[inline]
+    pub fn patch(&self) -> Option<&RowPatch> {
+        self.facts().patch.get_or_init(|| self.derive_patch()).as_ref()
     }
 
     fn may_write(&self, table: &Table) -> bool {

@@ -5,6 +5,7 @@ use crate::functions::Function;
 use serde::{Deserialize, Serialize};
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::SequenceFunction;
+use trandb_sql_catalog::store::KeyspaceName;
 use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::{Comparison, Value};
 
@@ -221,7 +222,7 @@ pub enum SubplanKind {
     /// `pg_export_snapshot`
     Snapshot,
     /// The first time that a real-time aggregate computes from its source, as a value of this type. The keyspace is its log.
-    Watermark(Arc<str>, Type),
+    Watermark(KeyspaceName, Type),
     /// `pg_sleep`
     Sleep {
         /// The duration in seconds.

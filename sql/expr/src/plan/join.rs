@@ -1,5 +1,6 @@
 //! Joins.
 
+use super::derived::Derived;
 use super::{Access, Estimate, Expr, Plan};
 use serde::{Deserialize, Serialize};
 
@@ -22,6 +23,8 @@ pub struct Join {
     /// Set if the right input is a scan whose matching rows an index can find.
     pub lookup: Option<Lookup>,
     pub estimate: Option<Estimate>,
+    /// See [`Join::has_ordered_effects`].
+    pub derived: Derived<bool>,
 }
 
 /// The kinds of join.
@@ -69,6 +72,16 @@ impl JoinKind {
 }
 
 impl Join {
+    /// Whether a consumer could notice that it reads further left rows before it returns the pairs of one. The join must be finished.
+    pub fn has_ordered_effects(&self) -> bool {
+        *self.derived.get(|| {
+            self.left.is_volatile()
+                || self.left.reads_cte()
+                || self.is_lateral && self.right.is_volatile()
+                || self.on.as_ref().is_some_and(Expr::has_effects)
+        })
+    }
+
     pub fn new(kind: JoinKind, left: Plan, right: Plan, on: Option<Expr>) -> Self {
         let (left_width, right_width) = (left.width(), right.width());
         Self {
@@ -83,6 +96,7 @@ impl Join {
             is_lateral: false,
             lookup: None,
             estimate: None,
+            derived: Derived::default(),
         }
     }
 

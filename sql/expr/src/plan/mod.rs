@@ -13,6 +13,7 @@ mod expr_walk;
 mod join;
 mod nested;
 mod partitioned;
+mod patch;
 mod recheck;
 mod rows;
 mod scan;

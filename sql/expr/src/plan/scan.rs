@@ -2,7 +2,10 @@
 
 use super::{Derived, Estimate, Expr, Kind, Nearest, SpatialAccess};
 use std::sync::Arc;
+use std::sync::OnceLock;
 use trandb_sql_catalog::definitions::{Index, IndexMethod, Table};
+use trandb_sql_catalog::encoding::Part;
+use trandb_sql_catalog::index::{EntryReader, RowKeys};
 use trandb_sql_catalog::index::{SearchColumn, SearchOperator};
 use trandb_sql_catalog::stored::RowReader;
 use trandb_sql_types::data_types::Type;
@@ -35,7 +38,6 @@ pub struct Scan {
 }
 
 /// Properties of a [`Scan`] that all its executions share.
-#[derive(Clone, Copy)]
 pub struct ScanFacts {
     /// See [`Scan::reads_one_key`].
     pub reads_one_key: bool,
@@ -43,6 +45,10 @@ pub struct ScanFacts {
     pub tests_only_key: bool,
     /// Every row within the keys of its access path passes its filter.
     pub is_filter_implied: bool,
+    /// The parts of its index.
+    pub parts: Vec<Part>,
+    whole_reader: OnceLock<Option<RowReader>>,
+    entry_readers: OnceLock<(RowKeys, Option<EntryReader>)>,
 }
 
 /// The direction in which an index is read.
@@ -246,7 +252,32 @@ impl Scan {
             reads_one_key: self.reads_one_key(),
             tests_only_key: self.tests_only_key(),
             is_filter_implied: is_exact && conjuncts.all(|conjunct| self.keys_imply(conjunct) == Some(true)),
+            parts: self.table.parts(index),
+            whole_reader: OnceLock::new(),
+            entry_readers: OnceLock::new(),
         }
+    }
+
+    /// Decodes its output columns. None if these are whole rows with their versions.
+    #[inline]
+    pub fn row_reader(&self) -> Option<&RowReader> {
+        let of_all = || {
+            RowReader::new(&self.table, &Vec::from_iter(0..self.width())).ok().filter(|_| !self.has_version)
+        };
+        self.reader.as_deref().or_else(|| self.facts().whole_reader.get_or_init(of_all).as_ref())
+    }
+
+    /// For its secondary index: finds the row keys in the entries, and decodes the output columns if these hold them all.
+    pub fn entry_readers(&self) -> (&RowKeys, Option<&EntryReader>) {
+        let (row_keys, reader) = self.facts().entry_readers.get_or_init(|| {
+            let (table, index) = (&*self.table, self.access.index_of(&self.table));
+            let reader = self.reader.as_ref().filter(|_| self.access.is_index_only);
+            (
+                RowKeys::new(table, index),
+                reader.and_then(|reader| EntryReader::new(table, index, &reader.places)),
+            )
+        });
+        (row_keys, reader.as_ref())
     }
 
     /// Whether a predicate is a comparison that the keys of the access path express exactly.

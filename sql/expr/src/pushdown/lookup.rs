@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_sql_catalog::encoding::{KeyBuilder, Part, after};
-use trandb_sql_catalog::store::{Page, Range, ReadMode};
+use trandb_sql_catalog::store::{KeyspaceName, Page, Range, ReadMode};
 use trandb_sql_catalog::stored::RowReader;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Row, Value, weight};
@@ -67,7 +67,7 @@ impl Lookup {
         matches: &mut Matches,
         source: &mut dyn PageSource,
     ) -> Result<()> {
-        let keyspace: Arc<str> = self.keyspace.as_str().into();
+        let keyspace: KeyspaceName = self.keyspace.as_str().into();
         for keys in Vec::from_iter(matches.wanted.iter().cloned()).chunks(KEYS_PER_READ) {
             let mut entries = Vec::from_iter(source.get_all(keyspace.clone(), keys.to_vec()).await?);
             while !entries.is_empty() {

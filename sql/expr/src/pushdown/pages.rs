@@ -3,9 +3,8 @@
 use super::{PackedPage, Run};
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use std::sync::Arc;
 use trandb_sql_catalog::encoding::{Loaded, Pointer, requests};
-use trandb_sql_catalog::store::Range;
+use trandb_sql_catalog::store::{KeyspaceName, Range};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Row;
 
@@ -15,10 +14,10 @@ pub trait PageSource: Send {
     fn scan(&mut self, range: Range) -> BoxFuture<'_, Result<PackedPage>>;
 
     /// The values of those keys that exist.
-    fn get_all(&mut self, keyspace: Arc<str>, keys: Vec<Bytes>) -> BoxFuture<'_, Result<Loaded>>;
+    fn get_all(&mut self, keyspace: KeyspaceName, keys: Vec<Bytes>) -> BoxFuture<'_, Result<Loaded>>;
 
     /// Large values of a table.
-    fn load(&mut self, keyspace: Arc<str>, pointers: Vec<Pointer>) -> BoxFuture<'_, Result<Loaded>> {
+    fn load(&mut self, keyspace: KeyspaceName, pointers: Vec<Pointer>) -> BoxFuture<'_, Result<Loaded>> {
         Box::pin(async move {
             let mut loaded = Loaded::new();
             for keys in requests(pointers)? {
@@ -72,7 +71,7 @@ impl Run {
     pub(super) async fn with_large_values(
         &mut self,
         page: PackedPage,
-        keyspace: &Arc<str>,
+        keyspace: &KeyspaceName,
         has_parents: bool,
         source: &mut dyn PageSource,
     ) -> Result<PackedPage> {

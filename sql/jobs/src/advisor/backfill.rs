@@ -9,6 +9,7 @@ use trandb_api::fault::{Planted, is_planted};
 use trandb_sql_catalog::advisor::SECOND;
 use trandb_sql_catalog::definitions::auto_index::{Decision, State};
 use trandb_sql_catalog::definitions::{Catalog, Index, Mark, Object, ObjectId, Table};
+use trandb_sql_catalog::store::KeyspaceName;
 use trandb_sql_ddl::{Backfill, ROWS_PER_BATCH, fill_next};
 use trandb_sql_session::Session;
 use trandb_sql_session::schema::catalog_steps::CatalogSteps;
@@ -26,10 +27,10 @@ const WRITERS_STEPS: u32 = 75;
 
 /// The key of the next row to index, by the index's keyspace. Another node starts again from the first row.
 #[derive(Default)]
-pub(crate) struct Backfills(Mutex<BTreeMap<Arc<str>, Bytes>>);
+pub(crate) struct Backfills(Mutex<BTreeMap<KeyspaceName, Bytes>>);
 
 impl Backfills {
-    fn positions(&self) -> MutexGuard<'_, BTreeMap<Arc<str>, Bytes>> {
+    fn positions(&self) -> MutexGuard<'_, BTreeMap<KeyspaceName, Bytes>> {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 

@@ -12,6 +12,7 @@ use std::sync::Arc;
 use trandb_sql_catalog::change_log::{Change, LoggedRow};
 use trandb_sql_catalog::definitions::publications::Operation;
 use trandb_sql_catalog::definitions::{Catalog, ObjectId, Table};
+use trandb_sql_catalog::store::KeyspaceName;
 use trandb_sql_catalog::stored::read_row;
 use trandb_sql_exec::kv::catalog::corrupt;
 use trandb_sql_exec::kv::lsn;
@@ -28,7 +29,7 @@ use trandb_sql_types::value::Row;
 struct Survey {
     records: u64,
     /// The keyspaces of the tables that it has defined, if it has logged any definitions.
-    defined: Option<BTreeSet<Arc<str>>>,
+    defined: Option<BTreeSet<KeyspaceName>>,
 }
 
 /// A transaction's own catalog, and the tables that were looked up in it.

@@ -172,7 +172,7 @@ async fn store_subscription(
     log: Option<Log>,
 ) -> Result<()> {
     run_ddl(session, Definition::Subscription(change)).await?;
-    let (catalog, keyspace) = (session.open_catalog()?, Arc::<str>::from(CATALOG));
+    let (catalog, keyspace) = (session.open_catalog()?, CATALOG.into());
     let (old, new) =
         (change.old.as_ref(), change.new.as_ref().and_then(|new| catalog.subscription_named(&new.name)));
     let id = new.or(old).ok_or_else(concurrent_change)?.id;

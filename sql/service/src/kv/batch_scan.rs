@@ -168,7 +168,10 @@ async fn read_locally(
     while let Some(range) = ranges.get(pages.len()).filter(|_| bytes <= MESSAGE_BYTES_MAX) {
         let scan = request_of(range, at);
         let page = match backend.scan_packed(&scan, context) {
-            Some(page) => unpacked(page),
+            Some(mut page) => {
+                page.bytes.shrink_to_fit();
+                page.into_page(false)
+            }
             None => page_of(backend.scan(scan, context).await?, false),
         };
         bytes += page_bytes(&page);
@@ -178,15 +181,4 @@ async fn read_locally(
         }
     }
     Ok(pages)
-}
-
-fn unpacked(wire::PackedPage { mut bytes, ends, more }: wire::PackedPage) -> Page {
-    bytes.shrink_to_fit();
-    let (bytes, mut start) = (Bytes::from(bytes), 0);
-    let entry = |[key_end, end]: [usize; 2]| {
-        (bytes.slice(std::mem::replace(&mut start, end)..key_end), bytes.slice(key_end..end))
-    };
-    let entries: Vec<(Bytes, Bytes)> = ends.into_iter().map(entry).collect();
-    let next = entries.last().filter(|_| more).map(|(key, _)| [&key[..], &[0]].concat().into());
-    Page { entries, next }
 }

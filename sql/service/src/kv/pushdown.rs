@@ -29,7 +29,7 @@ use trandb_sql::pushdown::{
     Count, Found, Fragment, FragmentResults, PackedPage, PageSource, Progress, Run, rows_from_bytes,
     rows_to_bytes,
 };
-use trandb_sql::store::{Range, ReadMode};
+use trandb_sql::store::{KeyspaceName, Range, ReadMode};
 use trandb_sql::value::Row;
 use trandb_sql::{Result, SqlError};
 
@@ -146,7 +146,7 @@ impl PageSource for Pages<'_> {
         })
     }
 
-    fn get_all(&mut self, keyspace: Arc<str>, keys: Vec<Bytes>) -> BoxFuture<'_, Result<Loaded>> {
+    fn get_all(&mut self, keyspace: KeyspaceName, keys: Vec<Bytes>) -> BoxFuture<'_, Result<Loaded>> {
         let (access, at) = (self.access, self.at);
         Box::pin(async move {
             access.read(|backend, context| read_values(backend, (&keyspace, &keys), at, context)).await
@@ -179,7 +179,7 @@ async fn read_page(
     context: RequestContext,
 ) -> Result<PackedPage, Error> {
     match backend.scan_packed(&scan, context) {
-        Some(wire::PackedPage { bytes, ends, more }) => Ok(PackedPage::new(bytes, ends, more)),
+        Some(wire::PackedEntries { bytes, ends, more }) => Ok(PackedPage::new(bytes, ends, more)),
         None => Ok(page_of(backend.scan(scan, context).await?, false).into()),
     }
 }

@@ -29,7 +29,7 @@ fn unreadable(reason: &str) -> SqlError {
 
 fn converted(versions: Vec<KeyVersion>) -> Vec<Version> {
     let convert = |KeyVersion { key, timestamp, value, .. }| {
-        (KeyAt { keyspace: key.keyspace().0, key: key.into_user_key(), at: timestamp.0 }, value)
+        (KeyAt { keyspace: key.keyspace().0, key: key.user_key(), at: timestamp.0 }, value)
     };
     versions.into_iter().map(convert).collect()
 }
@@ -171,7 +171,7 @@ impl Replication for Source {
                 let keyspace = Some(key.home().keyspace()).filter(|home| *home != catalog).map(|home| home.0);
                 LogValue { at: timestamp.0, keyspace, value: value.unwrap_or_default() }
             };
-            let end = LogPosition { at: end.at.0, key: end.key.map(EncodedKey::into_user_key) };
+            let end = LogPosition { at: end.at.0, key: end.key.map(|key| key.user_key()) };
             Ok((versions.into_iter().map(value).collect(), end))
         })
     }
@@ -206,7 +206,7 @@ impl Replication for Source {
             let (versions, next) = self
                 .read_history(|context| feeds.versions_at(range.clone(), Timestamp(at), is_snapshot, context))
                 .await?;
-            Ok((converted(versions), next.map(EncodedKey::into_user_key)))
+            Ok((converted(versions), next.map(|key| key.user_key())))
         })
     }
 

@@ -12,7 +12,7 @@ use trandb_sql_catalog::columnar::{Batch, BatchKey, series_of};
 use trandb_sql_catalog::definitions::{Catalog, Index, Table};
 use trandb_sql_catalog::index::entries;
 use trandb_sql_catalog::large::{Encoded, split};
-use trandb_sql_catalog::store::{Begin, Mutation, Range, ReadMode};
+use trandb_sql_catalog::store::{Begin, KeyspaceName, Mutation, Range, ReadMode};
 use trandb_sql_catalog::stored::{StoredRow, read_row, row_key};
 use trandb_sql_ddl::{ROWS_PER_BATCH, SchemaHost, write_entries};
 use trandb_sql_exec::kv::SqlTransaction;
@@ -38,13 +38,13 @@ struct Source<'a> {
     copy: &'a DatabaseCopy,
     table: &'a Arc<Table>,
     /// The keyspace that was loaded.
-    loaded: &'a Arc<str>,
+    loaded: &'a KeyspaceName,
     /// The final keyspace, if they are batches.
-    batches: Option<&'a Arc<str>>,
+    batches: Option<&'a KeyspaceName>,
 }
 
 /// The writes of a page, with the table and the index that they belong to, by keyspace.
-type Writes = BTreeMap<Arc<str>, (Arc<Table>, Index, Vec<Mutation>)>;
+type Writes = BTreeMap<KeyspaceName, (Arc<Table>, Index, Vec<Mutation>)>;
 
 /// The expressions of one table, which are bound once per page.
 struct Bound {

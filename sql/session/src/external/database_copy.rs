@@ -11,6 +11,7 @@ use trandb_sql_catalog::definitions::{
     ReplicaIdentity, RoleId, Schema, Table, Trigger, TypeKind, TypeReference, UserType,
 };
 use trandb_sql_catalog::privileges::Roles;
+use trandb_sql_catalog::store::KeyspaceName;
 use trandb_sql_exec::kv::catalog::{corrupt, key_of};
 use trandb_sql_exec::sequences;
 use trandb_sql_records::encode_object;
@@ -28,7 +29,7 @@ pub struct DatabaseCopy {
     /// The old and new names of keyspaces that start empty, as their rows contain OIDs and are rewritten.
     pub rewritten: Vec<(String, String)>,
     /// For those with rows or batches among them, the temporary keyspace that is loaded instead.
-    pub loaded_as: BTreeMap<Arc<str>, Arc<str>>,
+    pub loaded_as: BTreeMap<KeyspaceName, KeyspaceName>,
     /// The new OID for each old one, except those of roles.
     pub ids: BTreeMap<ObjectId, ObjectId>,
     /// The roles that its records refer to.
@@ -371,7 +372,7 @@ impl DatabaseCopy {
     }
 
     /// A keyspace is named `sql-TABLE.NUMBER`, where both are OIDs.
-    fn renumber_keyspace(&mut self, keyspace: &mut Arc<str>) {
+    fn renumber_keyspace(&mut self, keyspace: &mut KeyspaceName) {
         let old = keyspace.to_string();
         let numbers: Vec<String> =
             old.trim_start_matches("sql-").split('.').map(|id| self.map_text_id(id)).collect();

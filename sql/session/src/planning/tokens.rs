@@ -2,10 +2,9 @@
 
 use super::{Planned, Plans, calls_routine};
 use std::fmt;
-use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Catalog, Index, Table};
 use trandb_sql_catalog::encoding::{KeyBuilder, Part};
-use trandb_sql_catalog::store::{Placement, ReadScope, TokenPrefix, is_temporary};
+use trandb_sql_catalog::store::{KeyspaceName, Placement, ReadScope, TokenPrefix, is_temporary};
 use trandb_sql_exec::kv::Database;
 use trandb_sql_exec::operators::{Exec, Outer};
 use trandb_sql_expr::plan::{
@@ -130,7 +129,7 @@ fn prefixes_of(uses: &[Use<'_>], exec: &Exec<'_>) -> Option<Vec<TokenPrefix>> {
 }
 
 /// The keyspaces that a query may read, if it reads reference tables and nothing else.
-pub(crate) fn reference_keyspaces(planned: &Planned) -> Option<Vec<Arc<str>>> {
+pub(crate) fn reference_keyspaces(planned: &Planned) -> Option<Vec<KeyspaceName>> {
     let (mut keyspaces, mut reads_others) = (Vec::new(), false);
     planned.each_node(&mut |node| match node {
         Plan::Scan(scan) if scan.table.is_reference() => {

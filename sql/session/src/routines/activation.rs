@@ -335,7 +335,7 @@ impl<'a> Activation<'a> {
     /// Evaluates a simple expression, or a part of it, unless that needs an executor.
     #[inline]
     fn inlined(&self, simple: &Simple, part: &Expr, environment: &Environment) -> Result<Option<Value>> {
-        if let Some(value) = eval_integers(part, &self.values) {
+        if let Some(value) = eval_integers(part, &[], &self.values) {
             return Ok(Some(value));
         }
         let calls =

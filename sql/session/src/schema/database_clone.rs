@@ -15,7 +15,7 @@ use trandb_sql_catalog::definitions::{
 };
 use trandb_sql_catalog::legacy_record::RECORDS;
 use trandb_sql_catalog::store::{
-    Begin, CATALOG, Isolation, KeyspaceHome, Mutation, Placement, Range, ReadMode,
+    Begin, CATALOG, Isolation, KeyspaceHome, KeyspaceName, Mutation, Placement, Range, ReadMode,
 };
 use trandb_sql_catalog::stored::{read_row, row_key};
 use trandb_sql_ddl::{NEXT_ID, ROWS_PER_BATCH, rows_from};
@@ -268,7 +268,7 @@ async fn copy_rows(session: &Session, snapshot: &mut SqlTransaction, copy: &Data
     let (database, bytes_max) = (&session.shared.database, session.shared.statement_bytes_max);
     let (mut batch, mut batch_bytes) = (Vec::new(), 0);
     for (old, new) in &copy.keyspaces {
-        let (old, new): (Arc<str>, Arc<str>) = (old.as_str().into(), new.as_str().into());
+        let (old, new): (KeyspaceName, KeyspaceName) = (old.as_str().into(), new.as_str().into());
         let (mut next, mut load) = (Some(Bytes::new()), None);
         while let Some(start) = next {
             session.check_cancelled()?;

@@ -15,11 +15,10 @@ use super::index_build::{
 };
 use crate::Session;
 use bytes::Bytes;
-use std::sync::Arc;
 use std::time::Duration;
 use trandb_api::fault::{Planted, is_planted};
 use trandb_sql_catalog::definitions::{Catalog, Index, LoadState, Table};
-use trandb_sql_catalog::store::{Begin, Isolation, Lock, LockMode, ReadMode};
+use trandb_sql_catalog::store::{Begin, Isolation, KeyspaceName, Lock, LockMode, ReadMode};
 use trandb_sql_ddl::{
     Backfill, duplicate, duplicate_entry, has_expressions, indexed_columns, keyspace_of_table, limit_rows,
     new_index_keyspace, push_entries, rows_from, scan_indexed,
@@ -61,7 +60,7 @@ pub(super) async fn is_worth_loading(database: &dyn Database, table: &Table) -> 
 
 /// Takes an index to the state in which writers add entries. Returns whether it then has those of all rows.
 pub(super) async fn load_index(session: &Session, build: Build) -> Result<bool> {
-    let mut own: Option<Arc<str>> = Some(format!("{}.{}", keyspace_of_table(build.0), build.1).into());
+    let mut own: Option<KeyspaceName> = Some(format!("{}.{}", keyspace_of_table(build.0), build.1).into());
     let mut restarts = 0;
     loop {
         let catalog = continue_build(session, build, true).await?.catalog;
@@ -89,7 +88,7 @@ async fn restart_load(
     catalog: &Catalog,
     (table, index): (&Table, &Index),
     state: LoadState,
-) -> Result<Arc<str>> {
+) -> Result<KeyspaceName> {
     let (database, steps) = (&*session.shared.database, CatalogSteps::of(session));
     let keyspace = new_index_keyspace(database, catalog, table, index).await?;
     let replace = |index: &mut Index| (index.keyspace, index.load_state) = (keyspace.clone(), state);

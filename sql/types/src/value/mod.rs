@@ -101,6 +101,15 @@ pub enum Value {
 pub type Row = Vec<Value>;
 
 impl Value {
+    /// Replaces it. Unlike an assignment, this makes no call to drop a NULL or an integer.
+    #[inline]
+    pub fn set(&mut self, new: Self) {
+        match self {
+            Self::Null | Self::Int(_) => std::mem::forget(std::mem::replace(self, new)),
+            _ => *self = new,
+        }
+    }
+
     /// Whether it is NULL.
     #[inline]
     pub fn is_null(&self) -> bool {

@@ -19,6 +19,7 @@ fn out_of_range(text: &str, ty: Type) -> SqlError {
 }
 
 /// The minimum and the maximum of an integer type.
+#[inline]
 pub fn bounds(ty: Type) -> (i64, i64) {
     match ty {
         Type::Int2 => (i16::MIN.into(), i16::MAX.into()),

@@ -3,7 +3,9 @@
 //! A composite value is stored like a row, by attribute numbers, so attributes can be added and dropped without a rewrite. Arrays and
 //! ranges are sequences of cells. Unlike PostgreSQL's binary format, this one contains neither OIDs nor enum labels.
 
-use super::{Cell, corrupt, decode_row, encode_row, put_varint, take_cell, take_number, take_value};
+use super::{
+    Cell, corrupt, decode_row, encode_row, owned_cell, put_varint, take_cell, take_number, take_value,
+};
 use bytes::Bytes;
 use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -65,7 +67,7 @@ pub(super) fn take(row: &Bytes, mut bytes: &[u8], ty: Type) -> Result<Value> {
             let place = |id| {
                 own.attributes.iter().position(|field| field.id == id).map(|at| (at, own.attributes[at].ty))
             };
-            let unknown = decode_row(row.slice_ref(bytes), &mut fields, place)?;
+            let unknown = decode_row(owned_cell(row, bytes), &mut fields, place)?;
             // A node with an outdated catalog would lose the new attribute when it updates the row.
             if unknown.iter().any(|(marked, _)| marked >> 1 > u64::from(own.last_id)) {
                 return Err(SqlError::new(

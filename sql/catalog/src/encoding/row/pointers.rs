@@ -83,6 +83,12 @@ pub fn has_pointers(row: &[u8]) -> bool {
     row.starts_with(EMPTY_HEADER)
 }
 
+/// Whether a row has no large values, loaded or not.
+#[inline]
+pub(crate) fn is_plain_row(row: &[u8]) -> bool {
+    !row.starts_with(HEADER)
+}
+
 /// Decodes a pointer of a row.
 #[cold]
 pub(super) fn take_pointer(row: &[u8], cell: &[u8]) -> Result<Value> {

@@ -95,7 +95,11 @@ fn damaged() -> SqlError {
 }
 
 pub fn row_key_of(key: &Bytes) -> Result<Bytes> {
-    if key.len() < PREFIX_BYTES { Err(damaged()) } else { Ok(key.slice(PREFIX_BYTES..)) }
+    row_key_in(key).map(|row| key.slice_ref(row))
+}
+
+pub(super) fn row_key_in(key: &[u8]) -> Result<&[u8]> {
+    key.get(PREFIX_BYTES..).ok_or_else(damaged)
 }
 
 pub fn footprint_of(key: &[u8], value: &[u8]) -> Result<Footprint> {

@@ -34,7 +34,7 @@ impl IndexKind for Spatial {
         encoded.map(|(key, value)| Entry { key, value, is_unique: false }).collect()
     }
 
-    fn row_key(&self, _: &[Part], key: &Bytes, _: Option<&Bytes>) -> Result<Bytes> {
-        row_key_of(key)
+    fn row_key<'a>(&self, _: &[Part], key: &'a [u8], _: Option<&'a [u8]>) -> Result<&'a [u8]> {
+        entry::row_key_in(key)
     }
 }

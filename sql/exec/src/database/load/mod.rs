@@ -14,6 +14,7 @@ use bytes::Bytes;
 use std::sync::Arc;
 use stream::Stream;
 use trandb_sql_catalog::encoding::LARGE_VALUES;
+use trandb_sql_catalog::store::KeyspaceName;
 use trandb_sql_types::error::{Result, SqlError};
 
 /// See the [module](self).
@@ -26,7 +27,7 @@ pub struct SortedLoad {
 impl SortedLoad {
     pub fn new(
         database: Arc<dyn Database>,
-        keyspace: Arc<str>,
+        keyspace: KeyspaceName,
         statement_bytes_max: usize,
         duplicate: SqlError,
     ) -> Self {

@@ -8,7 +8,7 @@ use crate::database::{BatchInFlight, Database};
 use bytes::Bytes;
 use std::collections::VecDeque;
 use std::sync::Arc;
-use trandb_sql_catalog::store::{PackedPut, PackedPuts, ReadScope};
+use trandb_sql_catalog::store::{KeyspaceName, PackedPut, PackedPuts, ReadScope};
 use trandb_sql_types::error::{Result, SqlError};
 
 /// A batch ends at this size, or at so many times [`crate::database::Transactions::bulk_rows`] puts.
@@ -26,7 +26,7 @@ const RUNS_MAX: usize = 256;
 /// See the [module](self).
 pub(super) struct Stream {
     database: Arc<dyn Database>,
-    keyspace: Arc<str>,
+    keyspace: KeyspaceName,
     /// The error for a key that had to be new.
     duplicate: SqlError,
     sorted_bytes_max: usize,
@@ -48,7 +48,7 @@ pub(super) struct Stream {
 impl Stream {
     pub(super) fn new(
         database: Arc<dyn Database>,
-        keyspace: Arc<str>,
+        keyspace: KeyspaceName,
         statement_bytes_max: usize,
         duplicate: SqlError,
     ) -> Self {

@@ -7,7 +7,7 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use trandb_sql_catalog::store::{CATALOG, ReadScope, table_of_keyspace};
+use trandb_sql_catalog::store::{CATALOG, KeyspaceName, ReadScope, table_of_keyspace};
 use trandb_sql_types::error::Result;
 
 /// The limit on the size of all copies.
@@ -48,13 +48,13 @@ pub struct LoadOutcome {
     /// The size of all copies.
     pub bytes: usize,
     /// The keyspaces that did not fit.
-    pub too_large: Vec<Arc<str>>,
+    pub too_large: Vec<KeyspaceName>,
 }
 
 /// See the [module](self).
 #[derive(Default)]
 pub struct ReferenceCopies {
-    entries: Mutex<BTreeMap<Arc<str>, Entry>>,
+    entries: Mutex<BTreeMap<KeyspaceName, Entry>>,
     pub(super) announced: Announced,
 }
 
@@ -68,7 +68,7 @@ fn key_of(keyspace: &str) -> Bytes {
 }
 
 impl ReferenceCopies {
-    fn entries(&self) -> MutexGuard<'_, BTreeMap<Arc<str>, Entry>> {
+    fn entries(&self) -> MutexGuard<'_, BTreeMap<KeyspaceName, Entry>> {
         self.entries.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
@@ -76,7 +76,7 @@ impl ReferenceCopies {
     pub(crate) fn current(
         &self,
         database: &dyn Database,
-        keyspace: &Arc<str>,
+        keyspace: &KeyspaceName,
         now: CatalogEpoch,
     ) -> Option<Arc<KeyspaceCopy>> {
         let keyspace_id = database.keyspace_id(keyspace).filter(|_| may_use_copies(database))?;
@@ -129,7 +129,7 @@ impl ReferenceCopies {
     }
 
     /// Returns the copies that remain.
-    fn prune(&self, database: &dyn Database, now_ms: u64) -> Vec<(Arc<str>, Arc<KeyspaceCopy>)> {
+    fn prune(&self, database: &dyn Database, now_ms: u64) -> Vec<(KeyspaceName, Arc<KeyspaceCopy>)> {
         let mut entries = self.entries();
         entries.retain(|keyspace, entry| {
             now_ms < entry.used_ms + UNUSED_MS
@@ -137,7 +137,7 @@ impl ReferenceCopies {
                 && may_use_copies(database)
                 && database.has_memory_for(0)
         });
-        let copy = |(keyspace, entry): (&Arc<str>, &Entry)| {
+        let copy = |(keyspace, entry): (&KeyspaceName, &Entry)| {
             Some((keyspace.clone(), entry.loaded.as_ref()?.copy.clone()))
         };
         entries.iter().filter_map(copy).collect()
@@ -156,8 +156,8 @@ impl ReferenceCopies {
         Box::pin(async move {
             let now_ms = database.catalog_epoch().at_ms;
             let is_due =
-                |(_, entry): &(&Arc<str>, &Entry)| entry.loaded.is_none() && now_ms >= entry.load_from_ms;
-            let due: Vec<(Arc<str>, u32)> = self
+                |(_, entry): &(&KeyspaceName, &Entry)| entry.loaded.is_none() && now_ms >= entry.load_from_ms;
+            let due: Vec<(KeyspaceName, u32)> = self
                 .entries()
                 .iter()
                 .filter(is_due)
@@ -177,7 +177,7 @@ impl ReferenceCopies {
     }
 
     /// Returns false if the keyspace does not fit.
-    async fn load(&self, database: &dyn Database, keyspace: &Arc<str>, id: u32) -> Result<bool> {
+    async fn load(&self, database: &dyn Database, keyspace: &KeyspaceName, id: u32) -> Result<bool> {
         let verified = database.catalog_epoch();
         let window = database.number(key_of(keyspace)).await?;
         let at = database.fresh_timestamp().await?;

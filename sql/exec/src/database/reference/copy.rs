@@ -2,9 +2,8 @@
 
 use crate::database::{Database, page_bytes};
 use bytes::Bytes;
-use std::sync::Arc;
 use trandb_api::Timestamp;
-use trandb_sql_catalog::store::{Page, Range, ReadMode, ReadScope, stored_end};
+use trandb_sql_catalog::store::{KeyspaceName, Page, Range, ReadMode, ReadScope, stored_end};
 use trandb_sql_types::error::Result;
 
 /// The entries that a load reads at once.
@@ -28,7 +27,7 @@ impl KeyspaceCopy {
     /// None if it would take more than `bytes_max`, or more memory than the node has.
     pub(super) async fn load(
         database: &dyn Database,
-        keyspace: &Arc<str>,
+        keyspace: &KeyspaceName,
         loaded_at: Timestamp,
         bytes_max: usize,
     ) -> Result<Option<Self>> {

@@ -4,11 +4,12 @@ use super::KvTransaction;
 use crate::database::errors::{lock_error, translated};
 use bytes::Bytes;
 use std::slice::from_ref;
-use std::sync::Arc;
 use std::time::Duration;
 use trandb_api::Error;
 use trandb_api::ErrorCode;
-use trandb_sql_catalog::store::{CATALOG, Lock, LockMode, LockRequest, LockResult, LockTimeout, Values};
+use trandb_sql_catalog::store::{
+    CATALOG, KeyspaceName, Lock, LockMode, LockRequest, LockResult, LockTimeout, Values,
+};
 use trandb_sql_types::budget::check_cancelled;
 use trandb_sql_types::error::Result;
 
@@ -16,7 +17,7 @@ impl KvTransaction {
     /// Locks keys and returns their latest values. None if another transaction still holds a lock after the wait.
     pub async fn try_lock(
         &mut self,
-        keyspace: &Arc<str>,
+        keyspace: &KeyspaceName,
         keys: &[Bytes],
         lock: Lock,
         wait: Duration,
@@ -48,12 +49,28 @@ impl KvTransaction {
         let is_pipelined = self.is_pipelined
             && !request.refuses_to_wait()
             && !request.involves(|keyspace| &**keyspace == CATALOG);
+        let takes_latest = !self.has_single_snapshot();
         let coordinator = match request {
             LockRequest::Rows { .. } => self.at_snapshot().await?,
             _ => self.coordinator().await?,
         };
         coordinator.set_pipelined(is_pipelined);
-        coordinator.lock(request, &siblings).await.map_err(|error| lock_error(error, awaited))
+        let local =
+            match request {
+                LockRequest::Keys { keyspace, keys: [key], lock, .. } => {
+                    coordinator.lock_local(keyspace, key, lock).map(|value| LockResult::Values(vec![value]))
+                }
+                LockRequest::Rows {
+                    keyspace, keys: [key], mode, filter: None, tries_latest: true, ..
+                } if takes_latest => coordinator
+                    .lock_local(keyspace, key, Lock::Present(mode))
+                    .map(|value| LockResult::Latest { value, is_locked: true }),
+                _ => None,
+            };
+        match local {
+            Some(locked) => Ok(locked),
+            None => coordinator.lock(request, &siblings).await.map_err(|error| lock_error(error, awaited)),
+        }
     }
 
     /// See [`Transaction::has_predecessors`](trandb_api::txn::Transaction::has_predecessors).

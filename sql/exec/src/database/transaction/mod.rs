@@ -4,6 +4,7 @@
 //! So do the reads of an earlier statement's [snapshot](snapshots), the [batches of ranges](ranges), and the queries of a few [tokens].
 
 mod commit;
+mod local;
 mod locks;
 mod ranges;
 mod reads;
@@ -26,8 +27,9 @@ use trandb_memory::Account;
 use trandb_sql_catalog::definitions::ObjectId;
 use trandb_sql_catalog::encoding::LARGE_VALUES;
 use trandb_sql_catalog::store::{
-    Begin, CATALOG, FORWARDING, FORWARDING_LIFETIME, Isolation, Lease, LockTimeout, Mutation, Range, ReadAt,
-    ReadMode, Snapshot, TokenPrefix, TransactionId, TransactionList, is_reference, table_of_keyspace,
+    Begin, CATALOG, FORWARDING, FORWARDING_LIFETIME, Isolation, KeyspaceName, Lease, LockTimeout, Mutation,
+    Range, ReadAt, ReadMode, Snapshot, TokenPrefix, TransactionId, TransactionList, is_reference,
+    table_of_keyspace,
 };
 use trandb_sql_types::budget::check_cancelled;
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -54,9 +56,9 @@ pub struct KvTransaction {
     /// See [`Self::prepare_roles`].
     changes_roles: bool,
     /// The IDs of the keyspaces that it has written to. A dropped keyspace has no name any more.
-    keyspaces: LazyMap<Arc<str>, u32>,
+    keyspaces: LazyMap<KeyspaceName, u32>,
     /// The timestamp of the first snapshot scan of each keyspace.
-    first_scans: LazyMap<Arc<str>, Timestamp>,
+    first_scans: LazyMap<KeyspaceName, Timestamp>,
     token_read: Option<Box<TokenRead>>,
     /// The token and the timestamp of each finished token read.
     token_scans: Vec<(TokenPrefix, Timestamp)>,
@@ -64,7 +66,7 @@ pub struct KvTransaction {
     /// The reference tables that it has written to.
     written_references: Vec<ObjectId>,
     /// See [`Self::pin_copies`].
-    pinned: Vec<(Arc<str>, Arc<KeyspaceCopy>)>,
+    pinned: Vec<(KeyspaceName, Arc<KeyspaceCopy>)>,
     /// See [`Self::read_latest`].
     latest: Option<Timestamp>,
     lease: Option<Lease>,
@@ -226,16 +228,25 @@ impl KvTransaction {
         if self.coordinator.is_none() {
             Box::pin(self.begin_coordinator()).await?;
         }
-        let is_due = self.snapshots.get() == StatementSnapshot::Pending && !self.has_single_snapshot();
-        let coordinator = &mut **self.coordinator.as_mut().expect("it has begun");
-        if is_due {
+        if !self.begin_due_statement() {
+            let at = self.coordinator().await?.snapshot().await.map_err(translated)?;
+            self.snapshots.pin(at);
+            self.begin_due_statement();
+        }
+        Ok(&mut **self.coordinator.as_mut().expect("it has begun"))
+    }
+
+    /// Has the coordinator take a new snapshot if the statement needs one. False if an enclosing statement must first pin the present one.
+    #[inline]
+    fn begin_due_statement(&mut self) -> bool {
+        if self.snapshots.get() == StatementSnapshot::Pending && !self.has_single_snapshot() {
             if self.snapshots.is_current_in_use() {
-                self.snapshots.pin(coordinator.snapshot().await.map_err(translated)?);
+                return false;
             }
-            coordinator.begin_statement();
+            self.coordinator.iter_mut().for_each(|coordinator| coordinator.begin_statement());
             self.snapshots.record_snapshot();
         }
-        Ok(coordinator)
+        true
     }
 
     /// Starts a statement. At `READ COMMITTED` it gets a new snapshot.
@@ -292,7 +303,7 @@ impl KvTransaction {
     }
 
     /// Makes the commit fail if a keyspace has changed since the transaction's snapshot.
-    pub(crate) async fn validate_keyspace(&mut self, keyspace: &Arc<str>) -> Result<()> {
+    pub(crate) async fn validate_keyspace(&mut self, keyspace: &KeyspaceName) -> Result<()> {
         let (keyspace, at) = (keyspace.clone(), Timestamp(self.snapshot().await?.0));
         let ranges =
             &[Range { keyspace, start: Bytes::new(), end: None, limit: 1, read_mode: ReadMode::Snapshot }];
@@ -385,17 +396,17 @@ impl KvTransaction {
         }
     }
 
-    fn note_scan(&mut self, keyspace: &Arc<str>, at: Timestamp) {
+    fn note_scan(&mut self, keyspace: &KeyspaceName, at: Timestamp) {
         if self.token_read.is_none() {
-            self.first_scans
-                .entry(keyspace.clone())
-                .and_modify(|first| *first = at.min(*first))
-                .or_insert(at);
+            match self.first_scans.get_mut(keyspace) {
+                Some(first) => *first = at.min(*first),
+                None => drop(self.first_scans.insert(keyspace.clone(), at)),
+            }
         }
     }
 
     /// Counts a keyspace as scanned at the statement's snapshot, for [`Self::forbid_writes`].
-    pub(crate) async fn observe(&mut self, keyspace: &Arc<str>) -> Result<()> {
+    pub(crate) async fn observe(&mut self, keyspace: &KeyspaceName) -> Result<()> {
         if !self.first_scans.contains_key(keyspace) {
             let at = self.coordinator().await?.snapshot().await.map_err(translated)?;
             self.note_scan(keyspace, at);
@@ -404,7 +415,11 @@ impl KvTransaction {
     }
 
     /// Fails if it has scanned a table's rows or indexes, and another transaction has written to the table since.
-    pub(crate) async fn forbid_writes(&mut self, rows: &Arc<str>, indexes: &[Arc<str>]) -> Result<()> {
+    pub(crate) async fn forbid_writes(
+        &mut self,
+        rows: &KeyspaceName,
+        indexes: &[KeyspaceName],
+    ) -> Result<()> {
         let scans = indexes.iter().chain([rows]).filter_map(|keyspace| self.first_scans.get(keyspace));
         let whole = scans.min().map(|&since| (Bytes::new(), since));
         let tokens = self.token_scans_of(|keyspace| keyspace == rows || indexes.contains(keyspace));

@@ -7,10 +7,11 @@ use super::KvTransaction;
 use crate::database::{NODE_BYTES_MAX, page_bytes, translated};
 use bytes::Bytes;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use trandb_api::Timestamp;
 use trandb_api::txn::{CommitCondition, ScanKind};
-use trandb_sql_catalog::store::{Page, Range, ReadMode, is_reference, page_bounds, stored_range};
+use trandb_sql_catalog::store::{
+    KeyspaceName, Page, Range, ReadMode, is_reference, page_bounds, stored_range,
+};
 use trandb_sql_types::budget::spend;
 use trandb_sql_types::error::Result;
 
@@ -76,7 +77,7 @@ impl KvTransaction {
     /// Refuses to commit if another transaction changes what [`ReadMode::Current`] would now show of these ranges.
     pub(crate) async fn guard(
         &mut self,
-        keyspace: &Arc<str>,
+        keyspace: &KeyspaceName,
         bounds: Vec<(Bytes, Option<Bytes>)>,
     ) -> Result<()> {
         let range = |(start, end)| Range {
@@ -157,7 +158,7 @@ impl KvTransaction {
             .collect();
         order.sort_by_key(|&position| (&ranges[position].keyspace, &ranges[position].start));
 
-        let mut last: Option<(&Arc<str>, Page)> = None;
+        let mut last: Option<(&KeyspaceName, Page)> = None;
         for position in order {
             let range = &ranges[position];
             let known = last.as_ref().filter(|(keyspace, _)| **keyspace == range.keyspace);
@@ -176,8 +177,8 @@ impl KvTransaction {
         &mut self,
         ranges: &[Range],
         written: &[Option<Vec<Bytes>>],
-    ) -> Result<BTreeMap<Arc<str>, std::vec::IntoIter<Option<Bytes>>>> {
-        let mut keys: BTreeMap<Arc<str>, Vec<Bytes>> = BTreeMap::new();
+    ) -> Result<BTreeMap<KeyspaceName, std::vec::IntoIter<Option<Bytes>>>> {
+        let mut keys: BTreeMap<KeyspaceName, Vec<Bytes>> = BTreeMap::new();
         for (range, written) in ranges.iter().zip(written) {
             if let Some(written) = written.as_ref().filter(|keys| !keys.is_empty()) {
                 keys.entry(range.keyspace.clone()).or_default().extend_from_slice(written);

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use trandb_api::Timestamp;
 use trandb_api::txn::ScanKind;
 use trandb_sql_catalog::store::{
-    Page, Range, ReadMode, ReadScope, Values, is_reference, page_bounds, stored_range,
+    KeyspaceName, Page, Range, ReadMode, ReadScope, Values, is_reference, page_bounds, stored_range,
 };
 use trandb_sql_expr::pushdown::{Fragment, FragmentResults};
 use trandb_sql_types::error::Result;
@@ -22,6 +22,7 @@ const WRITTEN_KEYS_MAX: usize = 10_000;
 
 impl KvTransaction {
     /// The timestamp of a read, unless it is one of the coordinator's.
+    #[inline]
     pub(crate) fn past_of(&self, mode: ReadMode) -> Option<Timestamp> {
         match (self.snapshots.get(), mode) {
             (_, ReadMode::Snapshot | ReadMode::Latest) if let Some(read) = &self.token_read => {
@@ -41,7 +42,7 @@ impl KvTransaction {
     /// A key's value.
     pub(crate) async fn get(
         &mut self,
-        keyspace: &Arc<str>,
+        keyspace: &KeyspaceName,
         key: &Bytes,
         mode: ReadMode,
     ) -> Result<Option<Bytes>> {
@@ -59,7 +60,7 @@ impl KvTransaction {
     /// The values of several keys.
     pub(crate) async fn get_all(
         &mut self,
-        keyspace: &Arc<str>,
+        keyspace: &KeyspaceName,
         keys: &[Bytes],
         mode: ReadMode,
     ) -> Result<Values> {
@@ -73,13 +74,18 @@ impl KvTransaction {
             return query.get_all(keyspace, keys).await;
         }
         self.take_token_snapshot().await?;
-        match self.past_of(mode) {
-            Some(at) => Box::pin(self.get_past(keyspace, keys, at)).await,
-            None => self.at_snapshot().await?.read(keyspace, keys, mode).await.map_err(translated),
+        if let Some(at) = self.past_of(mode) {
+            return Box::pin(self.get_past(keyspace, keys, at)).await;
+        }
+        let (coordinator, mut values) = (self.at_snapshot().await?, Values::with_capacity(keys.len()));
+        let mut copy = |value: Option<&[u8]>| values.push(value.map(Bytes::copy_from_slice));
+        match coordinator.read_local(keyspace, &mut keys.iter().map(|key| &key[..]), mode, &mut copy) {
+            Some(()) => Ok(values),
+            None => coordinator.read(keyspace, keys, mode).await.map_err(translated),
         }
     }
 
-    async fn get_past(&mut self, keyspace: &Arc<str>, keys: &[Bytes], at: Timestamp) -> Result<Values> {
+    async fn get_past(&mut self, keyspace: &KeyspaceName, keys: &[Bytes], at: Timestamp) -> Result<Values> {
         let mut values = self.committed(at)?.get_all(keyspace, keys).await?;
         for (key, value) in keys.iter().zip(&mut values) {
             let end = [&key[..], &[0]].concat().into();
@@ -119,7 +125,13 @@ impl KvTransaction {
         kind: ScanKind,
     ) -> Result<(Page, Timestamp)> {
         let range = stored_range(range);
-        let (page, at) = self.at_snapshot().await?.scan(&range, kind).await.map_err(translated)?;
+        let (coordinator, is_reverse) = (self.at_snapshot().await?, kind == ScanKind::Reverse);
+        let local =
+            (is_reverse || kind == ScanKind::Forward).then(|| coordinator.scan_local(&range, is_reverse));
+        let (page, at) = match local.flatten() {
+            Some((page, at)) => (page.into_page(is_reverse), at),
+            None => coordinator.scan(&range, kind).await.map_err(translated)?,
+        };
         if range.read_mode.is_at_snapshot() || kind != ScanKind::Forward {
             self.note_scan(&range.keyspace, at);
         }
@@ -146,7 +158,7 @@ impl KvTransaction {
     /// The transaction's writes between two keys.
     async fn writes_in(
         &mut self,
-        keyspace: &Arc<str>,
+        keyspace: &KeyspaceName,
         (start, end): (Bytes, Option<Bytes>),
     ) -> Result<Vec<(Bytes, Option<Bytes>)>> {
         let (mut next, mut writes) = (self.keyspaces.contains_key(keyspace).then_some(start), Vec::new());
@@ -180,7 +192,9 @@ impl KvTransaction {
         if let Some(query) = &mut self.query {
             return query.push_down(range, fragment).await;
         }
-        let read = Vec::from_iter(fragment.joined_keyspaces().map(Arc::from).chain([range.keyspace.clone()]));
+        let read = Vec::from_iter(
+            fragment.joined_keyspaces().map(KeyspaceName::from).chain([range.keyspace.clone()]),
+        );
         let has_written = read.iter().any(|keyspace| self.keyspaces.contains_key(keyspace));
         if self.validates_reads() || has_written || !fragment.reduces_rows() {
             return Ok(None);

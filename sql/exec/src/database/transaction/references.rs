@@ -5,16 +5,16 @@ use crate::database::reference::KeyspaceCopy;
 use crate::database::translated;
 use std::sync::Arc;
 use trandb_api::Timestamp;
-use trandb_sql_catalog::store::{Range, ReadMode, ReadScope, is_reference, table_of_keyspace};
+use trandb_sql_catalog::store::{KeyspaceName, Range, ReadMode, ReadScope, is_reference, table_of_keyspace};
 use trandb_sql_types::error::Result;
 
 impl KvTransaction {
     /// Announces an autocommit query that reads only these keyspaces. If all have copies, it needs no snapshot, and this returns true.
-    pub(crate) fn pin_copies(&mut self, keyspaces: &[Arc<str>]) -> bool {
+    pub(crate) fn pin_copies(&mut self, keyspaces: &[KeyspaceName]) -> bool {
         let is_unbound = self.query.as_ref().is_some_and(|query| query.read_at().is_none());
         let Some(copies) = self.database.reference_copies().filter(|_| is_unbound) else { return false };
         let now = self.database.catalog_epoch();
-        let copy = |keyspace: &Arc<str>| {
+        let copy = |keyspace: &KeyspaceName| {
             let copy = is_reference(keyspace).then(|| copies.current(&*self.database, keyspace, now))??;
             Some((keyspace.clone(), copy))
         };
@@ -28,7 +28,7 @@ impl KvTransaction {
     /// The copy of a reference table's keyspace, if it has what a read in this mode must return.
     pub(super) async fn copy_of(
         &mut self,
-        keyspace: &Arc<str>,
+        keyspace: &KeyspaceName,
         mode: ReadMode,
     ) -> Result<Option<Arc<KeyspaceCopy>>> {
         if let Some((_, copy)) = self.pinned.iter().find(|(pinned, _)| pinned == keyspace) {

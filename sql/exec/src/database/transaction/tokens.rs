@@ -9,7 +9,7 @@ use bytes::Bytes;
 use std::sync::{Arc, Mutex, PoisonError};
 use trandb_api::Timestamp;
 use trandb_sql_catalog::encoding::{after, token_prefix};
-use trandb_sql_catalog::store::{Range, ReadScope, TokenPrefix};
+use trandb_sql_catalog::store::{KeyspaceName, Range, ReadScope, TokenPrefix};
 use trandb_sql_types::error::Result;
 
 /// The finished reads that are remembered by their prefix. Further ones count as scans of their whole keyspace.
@@ -34,7 +34,7 @@ impl UsedTokens {
         std::mem::take(&mut self.0.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
-    fn add(&self, keyspace: &Arc<str>, prefix: &[u8]) {
+    fn add(&self, keyspace: &KeyspaceName, prefix: &[u8]) {
         let mut used = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if used.len() < USED_MAX {
             used.push((keyspace.clone(), Bytes::copy_from_slice(prefix)));
@@ -82,7 +82,10 @@ impl KvTransaction {
     }
 
     /// The prefixes that finished queries have read of these keyspaces, with their snapshots.
-    pub(super) fn token_scans_of(&self, is_wanted: impl Fn(&Arc<str>) -> bool) -> Vec<(Bytes, Timestamp)> {
+    pub(super) fn token_scans_of(
+        &self,
+        is_wanted: impl Fn(&KeyspaceName) -> bool,
+    ) -> Vec<(Bytes, Timestamp)> {
         let scans = self.token_scans.iter().filter(|((keyspace, _), _)| is_wanted(keyspace));
         scans.map(|((_, prefix), at)| (prefix.clone(), *at)).collect()
     }
@@ -92,9 +95,14 @@ impl KvTransaction {
         self.used_tokens = used;
     }
 
-    pub(crate) fn note_keys(&self, keyspace: &Arc<str>, keys: &[Bytes]) {
+    #[inline]
+    pub(crate) fn note_keys(
+        &self,
+        keyspace: &KeyspaceName,
+        keys: impl IntoIterator<Item = impl AsRef<[u8]>>,
+    ) {
         if let Some(used) = &self.used_tokens {
-            keys.iter().take(USED_MAX).for_each(|key| used.add(keyspace, token_prefix(key)));
+            keys.into_iter().take(USED_MAX).for_each(|key| used.add(keyspace, token_prefix(key.as_ref())));
         }
     }
 

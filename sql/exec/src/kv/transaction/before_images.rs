@@ -7,9 +7,8 @@ use crate::kv::spill_bytes;
 use crate::lazy::LazyMap;
 use crate::spill::sorted_runs::{Entries, File, Run, Window, bytes_of};
 use bytes::Bytes;
-use std::sync::Arc;
 use trandb_memory::{Account, Charge, Kind};
-use trandb_sql_catalog::store::{Page, Range, page_bounds};
+use trandb_sql_catalog::store::{KeyspaceName, Page, Range, page_bounds};
 use trandb_sql_types::error::{Result, SqlError, state};
 
 /// The images that correct one page. The page ends before any further one.
@@ -25,7 +24,7 @@ struct OfKeyspace {
 /// See the [module](self).
 #[derive(Default)]
 pub(super) struct BeforeImages {
-    keyspaces: LazyMap<Arc<str>, OfKeyspace>,
+    keyspaces: LazyMap<KeyspaceName, OfKeyspace>,
     /// The size of the recent images.
     bytes: usize,
     charge: Option<Box<Charge>>,
@@ -34,7 +33,7 @@ pub(super) struct BeforeImages {
 
 impl BeforeImages {
     /// Records that a keyspace is written to, before the images are known.
-    pub(super) fn note_keyspace(&mut self, keyspace: &Arc<str>) {
+    pub(super) fn note_keyspace(&mut self, keyspace: &KeyspaceName) {
         if !self.has_keyspace(keyspace) {
             self.keyspaces.insert(keyspace.clone(), OfKeyspace::default());
         }
@@ -53,7 +52,7 @@ impl BeforeImages {
     }
 
     /// Adds the image of a key that has none in memory.
-    pub(super) fn insert(&mut self, keyspace: &Arc<str>, key: Bytes, value: Option<Bytes>) {
+    pub(super) fn insert(&mut self, keyspace: &KeyspaceName, key: Bytes, value: Option<Bytes>) {
         self.bytes += bytes_of(&key, value.as_ref());
         self.keyspaces.entry(keyspace.clone()).or_default().recent.insert(key, value);
     }

@@ -5,10 +5,9 @@ use crate::database::SortedLoad;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::collections::BTreeSet;
-use std::sync::Arc;
 use trandb_api::txn::Control;
 use trandb_sql_catalog::privileges::RoleChange;
-use trandb_sql_catalog::store::Snapshot;
+use trandb_sql_catalog::store::{KeyspaceName, Snapshot};
 use trandb_sql_types::error::{Result, SqlError};
 
 impl SqlTransaction {
@@ -45,7 +44,7 @@ impl SqlTransaction {
     }
 
     /// Makes the commit validate a whole keyspace, as if the transaction had scanned it.
-    pub fn validate_keyspace<'a>(&'a mut self, keyspace: &'a Arc<str>) -> BoxFuture<'a, Result<()>> {
+    pub fn validate_keyspace<'a>(&'a mut self, keyspace: &'a KeyspaceName) -> BoxFuture<'a, Result<()>> {
         Box::pin(self.destinations.kv.validate_keyspace(keyspace))
     }
 
@@ -73,7 +72,7 @@ impl SqlTransaction {
     /// Gives a new cursor the view of the running statement. `keyspaces` are the only ones that it reads, if they are known.
     pub fn suspend_statement(
         &mut self,
-        keyspaces: Option<BTreeSet<Arc<str>>>,
+        keyspaces: Option<BTreeSet<KeyspaceName>>,
         is_shared: bool,
     ) -> BoxFuture<'_, Result<CursorView>> {
         Box::pin(self.views.suspend_statement(&mut self.destinations, keyspaces, is_shared))
@@ -111,9 +110,11 @@ impl SqlTransaction {
 
     /// Undoes all writes to a keyspace, which may have been dropped.
     pub fn discard<'a>(&'a mut self, keyspace: &'a str) -> BoxFuture<'a, Result<()>> {
-        self.buffered.retain(|(put, _)| *put.keyspace != *keyspace);
-        self.buffer_positions.clear();
-        (0..self.buffered.len()).for_each(|position| self.index_buffered(position));
+        let buffered = std::mem::take(&mut self.buffered);
+        self.discard_buffered();
+        for (put, duplicate_error) in buffered.into_iter().filter(|(put, _)| *put.keyspace != *keyspace) {
+            self.buffer(put, duplicate_error);
+        }
         Box::pin(self.destinations.kv.discard(keyspace))
     }
 
@@ -143,7 +144,7 @@ impl SqlTransaction {
     /// Refuses to commit if another transaction changes what `ReadMode::Current` would now show of these ranges.
     pub(crate) async fn guard(
         &mut self,
-        keyspace: &Arc<str>,
+        keyspace: &KeyspaceName,
         bounds: Vec<(Bytes, Option<Bytes>)>,
     ) -> Result<()> {
         if self.destinations.is_private(keyspace) {
@@ -154,21 +155,21 @@ impl SqlTransaction {
     }
 
     /// Counts a keyspace as scanned at the statement's snapshot, for [`Self::forbid_writes`].
-    pub fn observe<'a>(&'a mut self, keyspace: &'a Arc<str>) -> BoxFuture<'a, Result<()>> {
+    pub fn observe<'a>(&'a mut self, keyspace: &'a KeyspaceName) -> BoxFuture<'a, Result<()>> {
         Box::pin(self.destinations.kv.observe(keyspace))
     }
 
     /// Fails if it has scanned a table's rows or indexes, and another transaction has written to the table since. Writers must be locked out.
     pub fn forbid_writes<'a>(
         &'a mut self,
-        rows: &'a Arc<str>,
-        indexes: &'a [Arc<str>],
+        rows: &'a KeyspaceName,
+        indexes: &'a [KeyspaceName],
     ) -> BoxFuture<'a, Result<()>> {
         Box::pin(self.destinations.kv.forbid_writes(rows, indexes))
     }
 
     /// Notes that it has created a keyspace, which no other session reads or writes before the commit. That permits bulk ingest.
-    pub fn add_new_keyspace(&mut self, keyspace: Arc<str>) {
+    pub fn add_new_keyspace(&mut self, keyspace: KeyspaceName) {
         self.destinations.add_new_keyspace(keyspace);
     }
 
@@ -184,7 +185,7 @@ impl SqlTransaction {
 
     /// Returns a load for a keyspace that it has created and not written yet, if bulk ingest is possible. The caller must complete the load
     /// or fail its statement. `duplicate` is the error for a key that had to be new.
-    pub fn begin_load(&mut self, keyspace: &Arc<str>, duplicate: &SqlError) -> Option<SortedLoad> {
+    pub fn begin_load(&mut self, keyspace: &KeyspaceName, duplicate: &SqlError) -> Option<SortedLoad> {
         self.destinations.bulk.as_mut()?.begin_load(keyspace, duplicate)
     }
 }

@@ -79,24 +79,32 @@ impl SqlTransaction {
         self.check_definitions(mode).await
     }
 
+    /// Whether [`Self::check_definitions`] passes without a request.
+    pub(super) fn are_definitions_current(&self, mode: ReadMode) -> bool {
+        let (Some(own), Some(resources)) = (&self.views.current.definitions, &self.destinations.resources)
+        else {
+            return true;
+        };
+        let is_snapshot = mode.is_at_snapshot() || self.has_single_snapshot();
+        let version = if is_snapshot { own.catalog.version } else { own.fits_version };
+        is_snapshot && own.fits_snapshot
+            || resources.is_current(version)
+            || is_planted(Planted::DefinitionsUnchecked)
+    }
+
     /// Checks the statement's definitions against rows that were just read in this mode.
     ///
     /// # Errors
     /// `40001` with [`SqlReason::OutdatedDefinition`].
     pub async fn check_definitions(&mut self, mode: ReadMode) -> Result<()> {
         let is_snapshot = mode.is_at_snapshot() || self.has_single_snapshot();
-        let (Some(own), Some(resources)) = (&self.views.current.definitions, &self.destinations.resources)
-        else {
+        let (Some(own), Some(resources), false) = (
+            &self.views.current.definitions,
+            &self.destinations.resources,
+            self.are_definitions_current(mode),
+        ) else {
             return Ok(());
         };
-        let version = if is_snapshot { own.catalog.version } else { own.fits_version };
-        if is_snapshot && own.fits_snapshot
-            || resources.is_current(version)
-            || is_planted(Planted::DefinitionsUnchecked)
-        {
-            return Ok(());
-        }
-
         let (mut own, resources) = (own.clone(), resources.clone());
         if is_snapshot {
             let now = Box::pin(self.catalog_of_snapshot(&own.catalog)).await?;

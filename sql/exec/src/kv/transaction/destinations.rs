@@ -11,7 +11,8 @@ use std::sync::Arc;
 use std::time::Duration;
 use trandb_api::txn::Control;
 use trandb_sql_catalog::store::{
-    Lock, LockRequest, LockResult, Mutation, Page, Range, ReadMode, Values, is_reference, is_temporary,
+    KeyspaceName, Lock, LockRequest, LockResult, Mutation, Page, Range, ReadMode, Values, is_reference,
+    is_temporary,
 };
 use trandb_sql_types::error::{Result, SqlError};
 
@@ -56,7 +57,7 @@ impl Destinations {
     }
 
     /// Permits bulk ingest into a keyspace that the transaction has just created.
-    pub(super) fn add_new_keyspace(&mut self, keyspace: Arc<str>) {
+    pub(super) fn add_new_keyspace(&mut self, keyspace: KeyspaceName) {
         if let Some(resources) = self.resources.as_ref().filter(|_| !is_reference(&keyspace)) {
             let new = || {
                 Box::new(BulkIngest::new(
@@ -71,7 +72,7 @@ impl Destinations {
 
     pub(super) async fn get(
         &mut self,
-        keyspace: &Arc<str>,
+        keyspace: &KeyspaceName,
         key: &Bytes,
         mode: ReadMode,
     ) -> Result<Option<Bytes>> {
@@ -83,7 +84,7 @@ impl Destinations {
 
     pub(super) async fn get_all(
         &mut self,
-        keyspace: &Arc<str>,
+        keyspace: &KeyspaceName,
         keys: &[Bytes],
         mode: ReadMode,
     ) -> Result<Values> {
@@ -135,7 +136,7 @@ impl Destinations {
 
     pub(super) async fn try_lock(
         &mut self,
-        keyspace: &Arc<str>,
+        keyspace: &KeyspaceName,
         keys: &[Bytes],
         lock: Lock,
         wait: Duration,

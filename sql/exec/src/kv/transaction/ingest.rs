@@ -17,7 +17,7 @@ use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use trandb_sql_catalog::encoding::LARGE_VALUES;
-use trandb_sql_catalog::store::{Mutation, Page, Range, ReadScope, Values};
+use trandb_sql_catalog::store::{KeyspaceName, Mutation, Page, Range, ReadScope, Values};
 use trandb_sql_types::error::{Result, SqlError, state};
 
 /// A first batch with so many bytes starts ingest, however few its writes are.
@@ -50,7 +50,7 @@ impl Private {
 }
 
 /// A keyspace, and whether its large values are meant instead of its other keys.
-type Region = (Arc<str>, bool);
+type Region = (KeyspaceName, bool);
 
 fn region_of(put: &Mutation) -> Region {
     (put.keyspace.clone(), put.key.starts_with(LARGE_VALUES))
@@ -68,7 +68,7 @@ pub(super) struct Split {
 /// See the [module](self).
 pub(super) struct BulkIngest {
     database: Arc<dyn Database>,
-    private: BTreeMap<Arc<str>, Private>,
+    private: BTreeMap<KeyspaceName, Private>,
     pub(super) loads: Loads,
     /// Writes that restore the earlier values, oldest first.
     undo: Vec<Mutation>,
@@ -97,7 +97,7 @@ impl BulkIngest {
     }
 
     /// Takes over a keyspace that the transaction has just created.
-    pub(super) fn add(&mut self, keyspace: Arc<str>) {
+    pub(super) fn add(&mut self, keyspace: KeyspaceName) {
         let private =
             Private { is_ingested: false, savepoints: self.savepoints.len(), highest_key: Some(Vec::new()) };
         self.private.insert(keyspace, private);
@@ -119,7 +119,7 @@ impl BulkIngest {
         self.expects_bulk = !self.private.is_empty();
     }
 
-    pub(super) fn begin_load(&mut self, keyspace: &Arc<str>, duplicate: &SqlError) -> Option<SortedLoad> {
+    pub(super) fn begin_load(&mut self, keyspace: &KeyspaceName, duplicate: &SqlError) -> Option<SortedLoad> {
         let private = self.private.get_mut(keyspace).filter(|private| !private.is_ingested)?;
         if private.savepoints < self.savepoints.len() {
             return None;
@@ -237,7 +237,7 @@ impl BulkIngest {
     }
 
     async fn log_undo(&mut self, mutations: &[Mutation]) -> Result<()> {
-        let mut keys = BTreeMap::<Arc<str>, Vec<Bytes>>::new();
+        let mut keys = BTreeMap::<KeyspaceName, Vec<Bytes>>::new();
         for put in
             mutations.iter().filter(|put| self.private[&put.keyspace].savepoints < self.savepoints.len())
         {

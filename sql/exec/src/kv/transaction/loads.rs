@@ -3,14 +3,14 @@
 use crate::kv::{Database, SortedLoad};
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
-use trandb_sql_catalog::store::Mutation;
+use trandb_sql_catalog::store::{KeyspaceName, Mutation};
 use trandb_sql_types::error::{Result, SqlError, state};
 
 /// The loads together may hold this much even if the node is short of memory.
 const BYTES_MIN: usize = 4 << 20;
 
 pub(super) fn in_same_keyspace(one: &Mutation, other: &Mutation) -> bool {
-    Arc::ptr_eq(&one.keyspace, &other.keyspace) || one.keyspace == other.keyspace
+    one.keyspace == other.keyspace
 }
 
 pub(super) fn interrupted() -> SqlError {
@@ -22,16 +22,16 @@ pub(super) fn interrupted() -> SqlError {
 pub(super) struct Loads {
     database: Arc<dyn Database>,
     statement_bytes_max: usize,
-    running: BTreeMap<Arc<str>, SortedLoad>,
+    running: BTreeMap<KeyspaceName, SortedLoad>,
     /// Keyspaces whose load has failed or was interrupted. They lack rows, so the transaction must not commit with them.
-    incomplete: BTreeSet<Arc<str>>,
+    incomplete: BTreeSet<KeyspaceName>,
 }
 
 /// Does the work of a load that is due.
 async fn advance(
-    keyspace: &Arc<str>,
+    keyspace: &KeyspaceName,
     load: &mut SortedLoad,
-    incomplete: &mut BTreeSet<Arc<str>>,
+    incomplete: &mut BTreeSet<KeyspaceName>,
 ) -> Result<()> {
     // It stays incomplete if this future is dropped.
     if !incomplete.insert(keyspace.clone()) {
@@ -52,7 +52,7 @@ impl Loads {
     }
 
     /// A load that the caller runs.
-    pub(super) fn create(&self, keyspace: &Arc<str>, duplicate: SqlError) -> SortedLoad {
+    pub(super) fn create(&self, keyspace: &KeyspaceName, duplicate: SqlError) -> SortedLoad {
         SortedLoad::new(self.database.clone(), keyspace.clone(), self.statement_bytes_max, duplicate)
     }
 
@@ -103,7 +103,7 @@ impl Loads {
     }
 
     /// Ends the loads of keyspaces that a rollback drops.
-    pub(super) fn discard(&mut self, is_dropped: impl Fn(&Arc<str>) -> bool) {
+    pub(super) fn discard(&mut self, is_dropped: impl Fn(&KeyspaceName) -> bool) {
         self.running.retain(|keyspace, _| !is_dropped(keyspace));
         self.incomplete.retain(|keyspace| !is_dropped(keyspace));
     }

@@ -4,13 +4,12 @@ use super::SqlTransaction;
 use super::writes::LOCKED_NEW_MAX;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
-use trandb_api::boxed;
+use trandb_api::{Immediate, boxed};
 use trandb_sql_catalog::store::{
-    ListedLock, Lock, LockRequest, LockResult, LockTarget, LockTimeout, Mutation, ReadMode, Values,
-    is_temporary,
+    KeyspaceName, ListedLock, Lock, LockRequest, LockResult, LockTarget, LockTimeout, Mutation, ReadMode,
+    Values, is_temporary,
 };
 use trandb_sql_types::error::{Result, SqlError};
 
@@ -21,7 +20,7 @@ impl SqlTransaction {
     /// Locks keys and returns their latest values. None if another transaction still holds a lock after the wait.
     pub fn try_lock<'a>(
         &'a mut self,
-        keyspace: &'a Arc<str>,
+        keyspace: &'a KeyspaceName,
         keys: &'a [Bytes],
         lock: Lock,
         wait: Duration,
@@ -39,11 +38,16 @@ impl SqlTransaction {
     /// Locks keys, waiting up to the statement's lock timeout.
     pub fn lock<'a>(
         &'a mut self,
-        keyspace: &'a Arc<str>,
+        keyspace: &'a KeyspaceName,
         keys: &'a [Bytes],
         lock: Lock,
-    ) -> BoxFuture<'a, Result<Values>> {
-        boxed(|| async move {
+    ) -> Immediate<'a, Result<Values>> {
+        if let [key] = keys
+            && let Some(value) = self.lock_local(keyspace, key, lock)
+        {
+            return Immediate::ready(Ok(vec![value]));
+        }
+        Immediate::waiting(|| async move {
             self.flush_keys(keyspace, keys).await?;
             let values = self.wait_for(keyspace, keys, lock).await?;
             if values.iter().any(Option::is_some) {
@@ -131,7 +135,7 @@ impl SqlTransaction {
     async fn lock_buffered_ahead(&mut self, ahead: LockRequest<'_>) -> Result<LockResult> {
         match ahead {
             LockRequest::Together(others) => {
-                let is_usable = |(keyspace, key, _): &&(Arc<str>, Bytes, Lock)| {
+                let is_usable = |(keyspace, key, _): &&(KeyspaceName, Bytes, Lock)| {
                     self.buffer_position(keyspace, key).is_none() && !self.refused.contains_key(keyspace)
                 };
                 let new = new_keys(self.buffered.iter().map(|(put, _)| put));
@@ -166,7 +170,7 @@ impl SqlTransaction {
         }
     }
 
-    async fn wait_for(&mut self, keyspace: &Arc<str>, keys: &[Bytes], lock: Lock) -> Result<Values> {
+    async fn wait_for(&mut self, keyspace: &KeyspaceName, keys: &[Bytes], lock: Lock) -> Result<Values> {
         let mut lock_timeout = self.lock_timeout;
         let mut listed: Option<ListedLock> = None;
         loop {
@@ -199,7 +203,7 @@ impl SqlTransaction {
 /// The locks that the writes of new keys need.
 fn new_keys<'a>(
     mutations: impl Iterator<Item = &'a Mutation>,
-) -> impl Iterator<Item = (Arc<str>, Bytes, Lock)> {
+) -> impl Iterator<Item = (KeyspaceName, Bytes, Lock)> {
     mutations.filter(|put| put.is_new).map(|put| (put.keyspace.clone(), put.key.clone(), Lock::Absent))
 }
 

@@ -14,6 +14,7 @@ mod definitions;
 mod destinations;
 mod ingest;
 mod loads;
+mod local;
 mod locks;
 mod point_reads;
 mod reads;
@@ -37,15 +38,16 @@ use std::sync::atomic::AtomicBool;
 use trandb_api::boxed;
 use trandb_memory::Account;
 use trandb_sql_catalog::definitions::{Catalog, ObjectId, Table};
+use trandb_sql_catalog::encoding::KeyBuilder;
 use trandb_sql_catalog::store::{
-    AutomaticWrites, Begin, DuplicateError, KeyFilter, Lease, LockTimeout, Mutation, Snapshot, TokenPrefix,
-    TransactionList, is_temporary, table_of_keyspace,
+    AutomaticWrites, Begin, DuplicateError, KeyFilter, KeyspaceName, Lease, LockTimeout, Mutation, Snapshot,
+    TokenPrefix, TransactionList, is_temporary, table_of_keyspace,
 };
 use trandb_sql_types::error::{Result, SqlError, state};
 use views::Views;
 
 /// A keyspace, and a key in it.
-pub type Key = (Arc<str>, Bytes);
+pub type Key = (KeyspaceName, Bytes);
 
 /// A transaction with more hidden keys is a bulk load, and spreads the rest.
 const NEIGHBORS_MAX: usize = 256;
@@ -85,21 +87,25 @@ pub struct SqlTransaction {
     buffered: Vec<(Mutation, Option<DuplicateError>)>,
     /// The position of each key among the buffered writes.
     buffer_positions: HashTable<usize>,
+    /// The position of the first buffered write whose key must be new.
+    first_new: Option<usize>,
     bytes: usize,
+    /// The allocation in which statements build the keys that they only look up.
+    pub(crate) spare_key: KeyBuilder,
     /// The first inserted keys, to report a duplicate if another transaction has inserted one of them too.
     new: Vec<(Key, DuplicateError)>,
     /// See [`Self::has_one_statement`].
     has_one_statement: bool,
     /// The keyspaces that it has written to.
-    written: LazySet<Arc<str>>,
+    written: LazySet<KeyspaceName>,
     /// The first row that it has written in the cluster.
     first_row: Option<Key>,
     /// The hidden keys that were chosen to be beside that row.
     neighbors: usize,
     /// Keyspaces that were read from their first key on, and must not have changed.
-    read_whole: LazySet<Arc<str>>,
+    read_whole: LazySet<KeyspaceName>,
     /// Keyspaces that are newer than the snapshot, with the name of their table.
-    refused: LazyMap<Arc<str>, String>,
+    refused: LazyMap<KeyspaceName, String>,
     /// Counts its writes and its calls of volatile functions. A statement that has not raised it can start again.
     pub effects: u64,
     pub(crate) automatic: AutomaticWrites,
@@ -133,7 +139,9 @@ impl SqlTransaction {
             locked_new: 0,
             buffered: Vec::new(),
             buffer_positions: HashTable::new(),
+            first_new: None,
             bytes: 0,
+            spare_key: KeyBuilder::default(),
             new: Vec::new(),
             has_one_statement: false,
             written: LazySet::default(),
@@ -216,7 +224,7 @@ impl SqlTransaction {
     }
 
     /// See [`KvTransaction::pin_copies`].
-    pub fn pin_copies(&mut self, keyspaces: &[Arc<str>]) -> bool {
+    pub fn pin_copies(&mut self, keyspaces: &[KeyspaceName]) -> bool {
         self.destinations.kv.pin_copies(keyspaces)
     }
 
@@ -245,7 +253,7 @@ impl SqlTransaction {
     }
 
     /// Whether it has written to a keyspace.
-    pub fn has_written(&self, keyspace: &Arc<str>) -> bool {
+    pub fn has_written(&self, keyspace: &KeyspaceName) -> bool {
         self.written.contains(keyspace)
     }
 

@@ -3,10 +3,11 @@
 use super::SqlTransaction;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use std::iter::once;
 use std::slice::from_ref;
 use std::sync::Arc;
-use trandb_api::boxed;
-use trandb_sql_catalog::store::{Page, Range, ReadMode};
+use trandb_api::{Immediate, boxed};
+use trandb_sql_catalog::store::{KeyspaceName, Page, Range, ReadMode};
 use trandb_sql_expr::pushdown::{Fragment, FragmentResults};
 use trandb_sql_types::error::Result;
 
@@ -22,11 +23,19 @@ impl SqlTransaction {
     /// A key's value.
     pub fn get<'a>(
         &'a mut self,
-        keyspace: &'a Arc<str>,
+        keyspace: &'a KeyspaceName,
         key: &'a Bytes,
         read_mode: ReadMode,
-    ) -> BoxFuture<'a, Result<Option<Bytes>>> {
-        boxed(|| async move {
+    ) -> Immediate<'a, Result<Option<Bytes>>> {
+        let mut found = None;
+        let copy = |_, value: Option<&[u8]>| found = value.map(Bytes::copy_from_slice);
+        // A value may be large, so it is not copied if the read is known to be repeated.
+        if self.is_read_checked(keyspace, read_mode)
+            && self.read_local(keyspace, once(&key[..]), read_mode, copy).is_some()
+        {
+            return Immediate::ready(Ok(found));
+        }
+        Immediate::waiting(|| async move {
             self.check_access(keyspace)?;
             if self.views.has_images(keyspace, read_mode) {
                 return Ok(self.get_all(keyspace, from_ref(key), read_mode).await?.pop().flatten());
@@ -51,7 +60,7 @@ impl SqlTransaction {
     /// The values of several keys.
     pub fn get_all<'a>(
         &'a mut self,
-        keyspace: &'a Arc<str>,
+        keyspace: &'a KeyspaceName,
         keys: &'a [Bytes],
         read_mode: ReadMode,
     ) -> BoxFuture<'a, Result<Vec<Option<Bytes>>>> {
@@ -130,7 +139,7 @@ impl SqlTransaction {
         boxed(|| async move {
             self.check_access(&range.keyspace)?;
             for keyspace in fragment.joined_keyspaces() {
-                self.check_access(&Arc::from(keyspace))?;
+                self.check_access(keyspace)?;
             }
             self.flush().await?;
             // A fragment reads at the transaction's snapshot, which shows neither before-images nor private keyspaces.
@@ -148,7 +157,7 @@ impl SqlTransaction {
     }
 
     /// The mode in which a statement's read is sent to the store.
-    fn store_read_mode(&self, read_mode: ReadMode) -> ReadMode {
+    pub(super) fn store_read_mode(&self, read_mode: ReadMode) -> ReadMode {
         let needs_no_snapshot = self.views.current.reads_one_key && !self.has_single_snapshot();
         if read_mode == ReadMode::Snapshot && needs_no_snapshot { ReadMode::Latest } else { read_mode }
     }

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use trandb_memory::{Account, Charge, Kind};
-use trandb_sql_catalog::store::{Page, Range};
+use trandb_sql_catalog::store::{KeyspaceName, Page, Range};
 use trandb_sql_types::error::{Result, SqlError, state};
 
 pub(super) const COMMITTED: usize = 0;
@@ -95,9 +95,9 @@ impl Stack {
 }
 
 struct State {
-    keyspaces: BTreeMap<Arc<str>, Stack>,
+    keyspaces: BTreeMap<KeyspaceName, Stack>,
     /// The keyspaces with layers above [`COMMITTED`].
-    written: BTreeSet<Arc<str>>,
+    written: BTreeSet<KeyspaceName>,
     /// The sums of [`Stack::bytes`].
     bytes: (usize, usize),
     charge: Charge,
@@ -105,7 +105,7 @@ struct State {
 
 impl State {
     /// Changes a keyspace, and keeps the sizes current.
-    fn change(&mut self, keyspace: &Arc<str>, change: impl FnOnce(&mut Stack)) {
+    fn change(&mut self, keyspace: &KeyspaceName, change: impl FnOnce(&mut Stack)) {
         let stack = self.keyspaces.entry(keyspace.clone()).or_default();
         let before = stack.bytes();
         change(stack);
@@ -197,7 +197,7 @@ impl TemporaryRows {
         }
     }
 
-    pub(super) fn write(&self, level: usize, keyspace: &Arc<str>, key: Bytes, value: Option<Bytes>) {
+    pub(super) fn write(&self, level: usize, keyspace: &KeyspaceName, key: Bytes, value: Option<Bytes>) {
         let mut state = self.state();
         if !state.written.contains(keyspace) {
             state.written.insert(keyspace.clone());
@@ -269,7 +269,7 @@ impl TemporaryRows {
     }
 
     /// Merges the newest runs of a keyspace, which bounds their number and frees the space of dead rows.
-    async fn merge(&self, keyspace: &Arc<str>, resources: &dyn SessionResources) -> Result<()> {
+    async fn merge(&self, keyspace: &KeyspaceName, resources: &dyn SessionResources) -> Result<()> {
         let start = self.state().keyspaces.get(keyspace).and_then(Stack::merge_start);
         let Some((start, scratch)) = start.and_then(|start| Some((start, resources.database().scratch()?)))
         else {

@@ -14,7 +14,7 @@ use std::collections::BTreeSet;
 use std::sync::{Arc, Weak};
 use trandb_memory::Account;
 use trandb_sql_catalog::definitions::Catalog;
-use trandb_sql_catalog::store::{CATALOG, Page, Range, ReadMode};
+use trandb_sql_catalog::store::{CATALOG, KeyspaceName, Page, Range, ReadMode};
 use trandb_sql_types::error::{Result, SqlError};
 
 /// What one running statement sees.
@@ -34,10 +34,10 @@ pub struct View {
     /// See `KvTransaction::use_snapshot`.
     snapshot: usize,
     /// Of a cursor: the only keyspaces that it reads, if they are known.
-    keyspaces: Option<BTreeSet<Arc<str>>>,
+    keyspaces: Option<BTreeSet<KeyspaceName>>,
     images: BeforeImages,
     /// Keys whose writes are still buffered. The store has their before-images until the flush.
-    pending: LazyMap<Arc<str>, BTreeSet<Bytes>>,
+    pending: LazyMap<KeyspaceName, BTreeSet<Bytes>>,
 }
 
 impl View {
@@ -132,7 +132,7 @@ impl Views {
     pub(super) async fn suspend_statement(
         &mut self,
         store: &mut Destinations,
-        keyspaces: Option<BTreeSet<Arc<str>>>,
+        keyspaces: Option<BTreeSet<KeyspaceName>>,
         is_shared: bool,
     ) -> Result<CursorView> {
         self.drop_closed_cursors();
@@ -190,7 +190,12 @@ impl Views {
     }
 
     /// Records that a key is about to be written. `buffered` is its value in the write buffer.
-    pub(super) fn note_write(&mut self, keyspace: &Arc<str>, key: &Bytes, buffered: Option<&Option<Bytes>>) {
+    pub(super) fn note_write(
+        &mut self,
+        keyspace: &KeyspaceName,
+        key: &Bytes,
+        buffered: Option<&Option<Bytes>>,
+    ) {
         self.drop_closed_cursors();
         let own = Some(&mut self.current).filter(|view| view.hides_own_writes);
         let cursors = self.cursors.iter_mut().map(|(_, view)| view);

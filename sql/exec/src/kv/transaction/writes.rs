@@ -7,14 +7,16 @@ use bytes::Bytes;
 use foldhash::fast::FixedState;
 use futures_util::future::BoxFuture;
 use std::hash::BuildHasher;
-use std::sync::Arc;
-use trandb_api::boxed;
+use trandb_api::{Immediate, boxed};
 use trandb_sql_catalog::encoding::LARGE_VALUES;
-use trandb_sql_catalog::store::{DuplicateError, Mutation, table_of_keyspace};
+use trandb_sql_catalog::store::{DuplicateError, KeyspaceName, Lock, Mutation, table_of_keyspace};
 use trandb_sql_types::error::Result;
 
 /// The limit on buffered writes.
 const BUFFERED_MAX: usize = 1024;
+
+/// The writes for which the buffer's first allocation has room.
+const USUAL_WRITES: usize = 7;
 
 /// The limit on their size.
 const BUFFERED_BYTES_MAX: usize = 1 << 20;
@@ -51,10 +53,10 @@ impl SqlTransaction {
     /// Writes a key, or deletes it.
     pub fn write<'a>(
         &'a mut self,
-        keyspace: &'a Arc<str>,
+        keyspace: &'a KeyspaceName,
         key: Bytes,
         value: Option<Bytes>,
-    ) -> BoxFuture<'a, Result<()>> {
+    ) -> Immediate<'a, Result<()>> {
         self.put(keyspace, key, value, None)
     }
 
@@ -62,14 +64,14 @@ impl SqlTransaction {
     /// Fails if this write or a buffered one has failed.
     pub fn put<'a>(
         &'a mut self,
-        keyspace: &'a Arc<str>,
+        keyspace: &'a KeyspaceName,
         key: Bytes,
         value: Option<Bytes>,
         duplicate_error: Option<DuplicateError>,
-    ) -> BoxFuture<'a, Result<()>> {
+    ) -> Immediate<'a, Result<()>> {
         self.effects += 1;
         if self.session.is_none() {
-            return boxed(|| async move {
+            return Immediate::waiting(|| async move {
                 let done = self
                     .destinations
                     .write(vec![Mutation::new(keyspace.clone(), key, value, duplicate_error.is_some())])
@@ -77,65 +79,86 @@ impl SqlTransaction {
                 duplicate_error.filter(|_| done == 0).map_or(Ok(()), |duplicate| Err(duplicate()))
             });
         }
-        boxed(|| async move {
-            self.check_access(keyspace)?;
-            if !self.written.contains(keyspace) {
-                self.written.insert(keyspace.clone());
-            }
-            if self.first_row.is_none()
-                && !key.starts_with(LARGE_VALUES)
-                && table_of_keyspace(keyspace).is_some()
-            {
-                self.first_row = Some((keyspace.clone(), key.clone()));
-            }
-            self.destinations.kv.note_keys(keyspace, std::slice::from_ref(&key));
-            self.locks.note_write(keyspace, &key);
-            let position = self.buffer_position(keyspace, &key);
-            self.views.note_write(keyspace, &key, position.map(|position| &self.buffered[position].0.value));
-            // A key that the transaction has just deleted is free, and others cannot take it before the commit.
-            if let Some(position) = position
-                && let (buffered, None) = &mut self.buffered[position]
-                && (duplicate_error.is_none() || buffered.value.is_none())
-            {
-                self.bytes += value.as_ref().filter(|_| buffered.value.is_none()).map_or(0, Bytes::len);
-                buffered.value = value;
-                return Ok(());
-            }
-            let is_full = self.buffered.len() >= BUFFERED_MAX || self.bytes >= BUFFERED_BYTES_MAX;
-            if is_full || position.is_some() {
+        if let Err(refused) = self.check_access(keyspace) {
+            return Immediate::ready(Err(refused));
+        }
+        if !self.written.contains(keyspace) {
+            self.written.insert(keyspace.clone());
+        }
+        if self.first_row.is_none() && !key.starts_with(LARGE_VALUES) && table_of_keyspace(keyspace).is_some()
+        {
+            self.first_row = Some((keyspace.clone(), key.clone()));
+        }
+        self.destinations.kv.note_keys(keyspace, [&key]);
+        self.locks.note_write(keyspace, &key);
+        let position = self.buffer_position(keyspace, &key);
+        self.views.note_write(keyspace, &key, position.map(|position| &self.buffered[position].0.value));
+        // A key that the transaction has just deleted is free, and others cannot take it before the commit.
+        if let Some(position) = position
+            && let (buffered, None) = &mut self.buffered[position]
+            && (duplicate_error.is_none() || buffered.value.is_none())
+        {
+            self.bytes += value.as_ref().filter(|_| buffered.value.is_none()).map_or(0, Bytes::len);
+            buffered.value = value;
+            return Immediate::ready(Ok(()));
+        }
+
+        let put = Mutation::new(keyspace.clone(), key, value, duplicate_error.is_some());
+        if self.is_buffer_full() || position.is_some() {
+            return Immediate::waiting(|| async move {
                 self.flush().await?;
-            }
-            let put = Mutation::new(keyspace.clone(), key, value, duplicate_error.is_some());
-            self.bytes += put.key.len() + put.value.as_ref().map_or(0, Bytes::len);
-            self.buffered.push((put, duplicate_error));
-            self.index_buffered(self.buffered.len() - 1);
-            Ok(())
-        })
+                self.buffer(put, duplicate_error);
+                Ok(())
+            });
+        }
+        self.buffer(put, duplicate_error);
+        Immediate::ready(Ok(()))
+    }
+
+    fn is_buffer_full(&self) -> bool {
+        self.buffered.len() >= BUFFERED_MAX || self.bytes >= BUFFERED_BYTES_MAX
+    }
+
+    /// Adds a write to the buffer. [`Self::buffer_position`] finds it, unless it belongs to the change log.
+    #[inline]
+    pub(super) fn buffer(&mut self, put: Mutation, duplicate_error: Option<DuplicateError>) {
+        let position = self.buffered.len();
+        if position == 0 {
+            self.buffered.reserve(USUAL_WRITES);
+        }
+        self.bytes += put.bytes();
+        self.first_new = self.first_new.or(duplicate_error.is_some().then_some(position));
+        self.buffered.push((put, duplicate_error));
+        let hash = |&at: &usize| hash_of(&self.buffered[at].0.keyspace, &self.buffered[at].0.key);
+        if self.buffered[position].0.record.is_none() {
+            self.buffer_positions.reserve(USUAL_WRITES.saturating_sub(position), hash);
+            self.buffer_positions.insert_unique(hash(&position), position, hash);
+        }
     }
 
     /// Flushes the buffered writes.
-    pub fn flush(&mut self) -> BoxFuture<'_, Result<()>> {
+    pub fn flush(&mut self) -> Immediate<'_, Result<()>> {
         match self.buffered.is_empty() {
-            true => Box::pin(std::future::ready(Ok(()))),
-            false => boxed(|| self.write_buffered()),
+            true => Immediate::ready(Ok(())),
+            false => Immediate::waiting(|| self.write_buffered()),
         }
     }
 
     /// Flushes them if one could be a duplicate key.
-    pub fn flush_inserts(&mut self) -> BoxFuture<'_, Result<()>> {
-        match self.buffered.iter().any(|(_, duplicate_error)| duplicate_error.is_some()) {
-            true if self.defers_flush() => Box::pin(self.check_new()),
-            true => self.flush(),
-            false => Box::pin(std::future::ready(Ok(()))),
+    pub fn flush_inserts(&mut self) -> Immediate<'_, Result<()>> {
+        match self.first_new {
+            Some(_) if self.defers_flush() => self.check_new(),
+            Some(_) => self.flush(),
+            None => Immediate::ready(Ok(())),
         }
     }
 
     /// Flushes them at the end of a statement. A commit that follows directly may do that instead.
-    pub fn flush_statement(&mut self) -> BoxFuture<'_, Result<()>> {
+    pub fn flush_statement(&mut self) -> Immediate<'_, Result<()>> {
         if self.destinations.bulk.as_ref().is_some_and(|bulk| !bulk.loads.is_empty())
             && !self.views.is_in_function()
         {
-            return boxed(|| async move {
+            return Immediate::waiting(|| async move {
                 self.flush().await?;
                 match &mut self.destinations.bulk {
                     Some(bulk) => bulk.loads.flush_all().await,
@@ -143,10 +166,7 @@ impl SqlTransaction {
                 }
             });
         }
-        match self.is_one_write() {
-            true => Box::pin(std::future::ready(Ok(()))),
-            false => self.flush_inserts(),
-        }
+        if self.is_one_write() { Immediate::ready(Ok(())) } else { self.flush_inserts() }
     }
 
     pub(super) async fn read_before_images(&mut self) -> Result<()> {
@@ -160,14 +180,13 @@ impl SqlTransaction {
 
     /// Buffers a value of the change log, which no statement reads.
     pub async fn put_record(&mut self, put: Mutation) -> Result<()> {
-        if self.buffered.len() >= BUFFERED_MAX || self.bytes >= BUFFERED_BYTES_MAX {
+        if self.is_buffer_full() {
             self.flush().await?;
         }
         if !self.written.contains(&put.keyspace) {
             self.written.insert(put.keyspace.clone());
         }
-        self.bytes += put.bytes();
-        self.buffered.push((put, None));
+        self.buffer(put, None);
         Ok(())
     }
 
@@ -195,7 +214,7 @@ impl SqlTransaction {
     pub(super) fn discard_buffered(&mut self) {
         self.buffered.clear();
         self.buffer_positions.clear();
-        self.bytes = 0;
+        (self.first_new, self.bytes) = (None, 0);
     }
 
     /// The buffered writes, and for each whose key must be new, the key and its error.
@@ -228,24 +247,44 @@ impl SqlTransaction {
     }
 
     /// Locks the buffered keys that must be new. Their writes stay buffered, and can no longer be duplicates.
-    pub(super) async fn check_new(&mut self) -> Result<()> {
-        let mut new: Vec<Mutation> =
-            self.buffered.iter().filter(|(put, _)| put.is_new).map(|(put, _)| put.clone()).collect();
-        let checked = self.lock_new(&mut new).await.and_then(|free| {
-            self.buffered
-                .iter()
-                .filter_map(|(_, duplicate_error)| duplicate_error.as_ref())
-                .nth(free)
-                .map_or(Ok(()), |duplicate_error| Err(duplicate_error()))
-        });
-        match checked {
-            Ok(()) => self
-                .buffered
-                .iter_mut()
-                .for_each(|(put, duplicate_error)| (put.is_new, *duplicate_error) = (false, None)),
-            Err(_) => self.discard_buffered(),
+    pub(super) fn check_new(&mut self) -> Immediate<'_, Result<()>> {
+        // Free keys are locked in order, up to the first one that is busy, exists or is on another node.
+        while let Some((put, duplicate_error)) =
+            self.first_new.and_then(|position| self.buffered.get_mut(position))
+        {
+            if put.is_new {
+                let is_local = !self.has_waited && !self.destinations.is_private(&put.keyspace);
+                if !is_local
+                    || self.destinations.kv.lock_local(&put.keyspace, &put.key, Lock::Absent) != Some(None)
+                {
+                    return Immediate::waiting(|| self.wait_for_new());
+                }
+                (put.is_new, *duplicate_error, self.locked_new) = (false, None, self.locked_new + 1);
+            }
+            self.first_new = self.first_new.map(|position| position + 1);
         }
-        checked
+        self.first_new = None;
+        Immediate::ready(Ok(()))
+    }
+
+    async fn wait_for_new(&mut self) -> Result<()> {
+        let first = self.first_new.unwrap_or_default();
+        let mut new: Vec<Mutation> =
+            self.buffered[first..].iter().filter(|(put, _)| put.is_new).map(|(put, _)| put.clone()).collect();
+        let checked = self.lock_new(&mut new).await.and_then(|free| {
+            let mut errors =
+                self.buffered[first..].iter().filter_map(|(_, duplicate_error)| duplicate_error.as_ref());
+            errors.nth(free).map_or(Ok(()), |duplicate_error| Err(duplicate_error()))
+        });
+        if checked.is_err() {
+            self.discard_buffered();
+            return checked;
+        }
+        self.buffered[first..]
+            .iter_mut()
+            .for_each(|(put, duplicate_error)| (put.is_new, *duplicate_error) = (false, None));
+        self.first_new = None;
+        Ok(())
     }
 
     pub(super) fn note_written(
@@ -262,21 +301,14 @@ impl SqlTransaction {
     }
 
     /// Flushes the buffer if it contains one of these keys.
-    pub(super) async fn flush_keys(&mut self, keyspace: &Arc<str>, keys: &[Bytes]) -> Result<()> {
+    pub(super) async fn flush_keys(&mut self, keyspace: &KeyspaceName, keys: &[Bytes]) -> Result<()> {
         self.check_access(keyspace)?;
         let is_buffered = keys.iter().any(|key| self.buffer_position(keyspace, key).is_some());
         if is_buffered { self.flush().await } else { Ok(()) }
     }
 
-    /// Lets [`Self::buffer_position`] find a buffered write, unless it belongs to the change log.
-    pub(super) fn index_buffered(&mut self, position: usize) {
-        let hash = |&at: &usize| hash_of(&self.buffered[at].0.keyspace, &self.buffered[at].0.key);
-        if self.buffered[position].0.record.is_none() {
-            self.buffer_positions.insert_unique(hash(&position), position, hash);
-        }
-    }
-
     /// The position of a key among the buffered writes.
+    #[inline]
     pub(super) fn buffer_position(&self, keyspace: &str, key: &[u8]) -> Option<usize> {
         if self.buffer_positions.is_empty() {
             return None;
@@ -289,10 +321,13 @@ impl SqlTransaction {
     }
 
     /// Flushes the buffered writes if a scan of this keyspace has to see some of them.
-    pub(super) async fn prepare_scan(&mut self, keyspace: &Arc<str>) -> Result<()> {
+    pub(super) async fn prepare_scan(&mut self, keyspace: &KeyspaceName) -> Result<()> {
         self.check_access(keyspace)?;
-        let has_unwritten = self.buffered.iter().any(|(put, _)| put.keyspace == *keyspace);
-        if has_unwritten { self.flush().await } else { Ok(()) }
+        if self.has_buffered(keyspace) { self.flush().await } else { Ok(()) }
+    }
+
+    pub(super) fn has_buffered(&self, keyspace: &KeyspaceName) -> bool {
+        self.buffered.iter().any(|(put, _)| put.keyspace == *keyspace)
     }
 
     /// Takes the inserted keys, each with its duplicate key error.

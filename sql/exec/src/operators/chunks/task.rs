@@ -13,7 +13,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use trandb_sql_catalog::columnar::{batches_of, chunk_key};
 use trandb_sql_catalog::definitions::{Table, TimeSpan};
-use trandb_sql_catalog::store::{Lock, LockMode, Range, ReadMode, Values};
+use trandb_sql_catalog::store::{KeyspaceName, Lock, LockMode, Range, ReadMode, Values};
 use trandb_sql_catalog::stored::{StoredRow, read_row};
 use trandb_sql_expr::plan::LockWait;
 use trandb_sql_types::data_types::Type;
@@ -124,7 +124,7 @@ impl Task {
 
     async fn lock(
         &self,
-        keyspace: &Arc<str>,
+        keyspace: &KeyspaceName,
         keys: &[Bytes],
         lock: Lock,
         exec: &mut Exec<'_>,
@@ -136,7 +136,7 @@ impl Task {
     async fn remove_batches(
         &self,
         table: &Arc<Table>,
-        keyspace: &Arc<str>,
+        keyspace: &KeyspaceName,
         exec: &mut Exec<'_>,
     ) -> Result<bool> {
         let ((start, end), drops) = (batches_of(self.chunk, &[], None), self.operation == Operation::Drop);

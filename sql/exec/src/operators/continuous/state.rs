@@ -7,10 +7,9 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use std::sync::Arc;
 use trandb_sql_catalog::definitions::Table;
 use trandb_sql_catalog::definitions::continuous::Continuous;
-use trandb_sql_catalog::store::{Lock, LockMode, Range, ReadMode};
+use trandb_sql_catalog::store::{KeyspaceName, Lock, LockMode, Range, ReadMode};
 use trandb_sql_expr::functions::time::bucket::value_at;
 use trandb_sql_expr::functions::time::bucket_grid::Buckets;
 use trandb_sql_types::data_types::Type;
@@ -37,7 +36,7 @@ const QUERIES_MAX: usize = 32;
 #[derive(Debug, Default, Clone, PartialEq, Serialize, Deserialize)]
 pub struct State {
     /// The keyspace of the source's rows, which `TRUNCATE` replaces. None before the first refresh.
-    source: Option<Arc<str>>,
+    source: Option<KeyspaceName>,
     /// The buckets that the next refresh recomputes.
     invalid: Ranges,
     /// The buckets that were ever refreshed.
@@ -62,18 +61,18 @@ fn decode<T: DeserializeOwned>(bytes: Bytes) -> Result<T> {
     value.ok_or_else(|| SqlError::internal("the log of a continuous aggregate has an unknown format"))
 }
 
-fn records(log: &Arc<str>, start: Bytes, limit: usize) -> Range {
+fn records(log: &KeyspaceName, start: Bytes, limit: usize) -> Range {
     Range { keyspace: log.clone(), start, end: Some(STATE_KEY.clone()), limit, read_mode: ReadMode::Snapshot }
 }
 
 /// Adds a record under a random key. So writers share no key, and cannot keep a scan of the log from ending.
-pub(super) async fn append(log: &Arc<str>, ranges: &Ranges, exec: &mut Exec<'_>) -> Result<()> {
+pub(super) async fn append(log: &KeyspaceName, ranges: &Ranges, exec: &mut Exec<'_>) -> Result<()> {
     let key = [RECORD_PREFIX, &exec.database.random().to_be_bytes(), &exec.environment.row_id()].concat();
     exec.store.put(log, key.into(), Some(encode(ranges)?), None).await
 }
 
 /// Whether a log may have records to merge.
-pub fn has_records<'f>(log: &'f Arc<str>, store: &'f mut SqlTransaction) -> BoxFuture<'f, Result<bool>> {
+pub fn has_records<'f>(log: &'f KeyspaceName, store: &'f mut SqlTransaction) -> BoxFuture<'f, Result<bool>> {
     Box::pin(async move {
         let page = store.scan(records(log, Bytes::new(), 1)).await?;
         Ok(!page.entries.is_empty() || page.next.is_some())
@@ -81,7 +80,7 @@ pub fn has_records<'f>(log: &'f Arc<str>, store: &'f mut SqlTransaction) -> BoxF
 }
 
 /// The first time that a real-time aggregate computes from its source.
-pub(crate) async fn watermark(log: &Arc<str>, ty: Type, exec: &mut Exec<'_>) -> Result<Value> {
+pub(crate) async fn watermark(log: &KeyspaceName, ty: Type, exec: &mut Exec<'_>) -> Result<Value> {
     let stored = exec.store.get(log, &STATE_KEY, ReadMode::Snapshot).await?;
     let state: State = stored.map(decode).transpose()?.unwrap_or_default();
     let retained = state.frozen.iter().next_back().map(|range| range.end().saturating_add(1));
@@ -133,7 +132,7 @@ pub fn dumped_state<'f>(
 /// The state of an aggregate, in a transaction that holds its lock.
 pub struct LockedState {
     pub buckets: Buckets,
-    log: Arc<str>,
+    log: KeyspaceName,
     state: State,
     stored: State,
 }

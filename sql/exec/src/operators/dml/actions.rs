@@ -15,10 +15,9 @@ use crate::operators::queue::Queued;
 use bytes::Bytes;
 use std::collections::btree_map::{BTreeMap, Entry};
 use std::slice::from_ref;
-use std::sync::Arc;
 use trandb_sql_catalog::deferred::Waiting;
 use trandb_sql_catalog::definitions::{Column, ObjectId, OnChange, TriggerEvent};
-use trandb_sql_catalog::store::{Lock, LockMode, ReadMode};
+use trandb_sql_catalog::store::{KeyspaceName, Lock, LockMode, ReadMode};
 use trandb_sql_expr::functions::cast;
 use trandb_sql_expr::plan::TargetKind;
 use trandb_sql_planner::bind::{default_value, write_rules};
@@ -58,7 +57,7 @@ impl ParentChange {
     }
 
     /// The keyspace of the referenced index, and the old key there.
-    fn entry(&self) -> Option<(&Arc<str>, Bytes)> {
+    fn entry(&self) -> Option<(&KeyspaceName, Bytes)> {
         let Reference { to, key, .. } = &*self.reference;
         index_of(key, to).map(|index| (&index.keyspace, entry_of(key, to, index, &self.old)))
     }

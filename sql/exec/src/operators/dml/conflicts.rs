@@ -12,7 +12,7 @@ use foldhash::fast::FixedState;
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Catalog, Index, ObjectId, Table, TriggerEvent, TriggerTiming};
-use trandb_sql_catalog::store::{Lock, LockMode, LockRequest, LockResult, ReadMode, Values};
+use trandb_sql_catalog::store::{KeyspaceName, Lock, LockMode, LockRequest, LockResult, ReadMode, Values};
 use trandb_sql_catalog::stored::{StoredRow, unique_entry};
 use trandb_sql_expr::plan::Conflict;
 use trandb_sql_types::error::Result;
@@ -310,12 +310,12 @@ async fn find_holders(probes: &mut Vec<Probe>, exec: &mut Exec<'_>) -> Result<()
 
 /// Reads keys with one request for each keyspace.
 async fn read_all(
-    keys: Vec<Option<(&Arc<str>, Bytes)>>,
+    keys: Vec<Option<(&KeyspaceName, Bytes)>>,
     read_mode: ReadMode,
     exec: &mut Exec<'_>,
 ) -> Result<Values> {
     let mut values = vec![None; keys.len()];
-    let mut groups: BTreeMap<&Arc<str>, (Vec<usize>, Vec<Bytes>)> = BTreeMap::new();
+    let mut groups: BTreeMap<&KeyspaceName, (Vec<usize>, Vec<Bytes>)> = BTreeMap::new();
     for (position, key) in keys.into_iter().enumerate() {
         if let Some((keyspace, key)) = key {
             groups.entry(keyspace).or_default().extend([(position, key)]);

@@ -3,7 +3,6 @@
 //! A plain scan of the target alternates with the writes, unless these could move a row into its path. Any other plan runs to its end
 //! before the first write, and its rows wait in a queue.
 
-use super::lock_ahead::lock_by_key;
 use super::member::{Member, locate};
 use super::part::Part;
 use super::recheck::{is_touched, lock_newest, newest_versions, recheck_target};
@@ -235,24 +234,9 @@ impl<'p> ToChange<'p> {
     ) -> Result<Self> {
         let lock = (part.change.target != TargetKind::View).then_some(mode);
         let (locked, rewrites) = (Vec::new().into_iter(), exec.nested_rewrites());
-        let mut rows = Self { plan, lock, source: Source::Ended, locked, rewrites, first_rewrites: rewrites };
-        if let Plan::Scan(scan) = plan
-            && part.change.target == TargetKind::Table
-            && part.is_whole_statement
-            && let Some(row) = lock_by_key(scan, mode, !part.change.facts().needs_database, exec).await?
-        {
-            let candidate = row.map(|(found, newest)| Candidate {
-                member: part.writer.members.root.clone(),
-                key: newest.key.clone(),
-                found,
-                alternatives: Vec::new(),
-                newest: Some(newest),
-            });
-            rows.locked = Vec::from_iter(candidate).into_iter();
-        } else {
-            rows.source = Source::of(plan, part.change, exec);
-            boxed(|| rows.lock_batch(part, exec)).await?;
-        }
+        let source = Source::of(plan, part.change, exec);
+        let mut rows = Self { plan, lock, source, locked, rewrites, first_rewrites: rewrites };
+        boxed(|| rows.lock_batch(part, exec)).await?;
         Ok(rows)
     }
 

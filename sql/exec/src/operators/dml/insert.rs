@@ -9,6 +9,7 @@ use super::writer::Locked;
 use super::{append, large};
 use crate::operators::queue::Queue;
 use crate::operators::{BATCH, Exec, Operator, Outer};
+use trandb_api::boxed;
 use trandb_sql_catalog::definitions::{Trigger, TriggerEvent, TriggerTiming};
 use trandb_sql_expr::plan::{Change, CheckedRow, Conflict, Expr, Plan, Rules};
 use trandb_sql_types::error::{Result, SqlError, state};
@@ -38,7 +39,7 @@ pub(super) async fn insert(
         // A single row is complete before it is written, so it needs no operator.
         let mut row = vec![Value::Null; part.change.table.columns.len()];
         for (place, expr) in places.iter().zip(values) {
-            row[*place] = exec.of_row(expr, &[]).await?;
+            row[*place].set(exec.of_row(expr, &[]).await?);
         }
         exec.pause(1).await?;
         insert_row(part, row, defaults, conflict.map(Conflicts::new).as_mut(), exec).await?;
@@ -127,7 +128,7 @@ async fn insert_row(
     }
     exec.defaults_left = 0;
     if let Some(conflicts) = conflicts {
-        Box::pin(upsert(part, conflicts, row, exec)).await?;
+        boxed(|| upsert(part, conflicts, row, exec)).await?;
     } else if exec.condition_holds(part.filter, &row).await? {
         let row = part.writer.insert(row, exec).await?;
         part.output(row, XMAX_INSERTED, exec).await?;
@@ -184,7 +185,8 @@ async fn upsert(
         Box::pin(large::complete(member.table(), (&mut existing, None), is_needed, exec)).await?;
     }
 
-    let mut both = member.layout.in_target(&existing.values).into_owned();
+    let mut both = Row::with_capacity(2 * part.change.target.width(&part.change.table));
+    both.extend_from_slice(&member.layout.in_target(&existing.values));
     both.push(existing.version.into());
     both.extend(member.layout.in_target(row).into_owned());
     both.push(own_version(exec).into());

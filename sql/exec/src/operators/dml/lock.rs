@@ -10,7 +10,7 @@ use std::slice::from_ref;
 use std::sync::Arc;
 use std::time::Duration;
 use trandb_sql_catalog::definitions::{Index, Table};
-use trandb_sql_catalog::store::{Lock, LockMode, LockRequest, LockResult, ReadMode, Values};
+use trandb_sql_catalog::store::{KeyspaceName, Lock, LockMode, LockRequest, LockResult, ReadMode, Values};
 use trandb_sql_catalog::stored::{StoredRow, entry_key, must_be_unique};
 use trandb_sql_expr::plan::LockWait;
 use trandb_sql_types::error::Result;
@@ -42,7 +42,10 @@ pub(super) async fn lock(
 }
 
 /// Locks at least the first of these keys, and returns the values of those that it has locked. It waits only for the first.
-pub(super) async fn lock_in_order(keys: &[(Arc<str>, Bytes, Lock)], exec: &mut Exec<'_>) -> Result<Values> {
+pub(super) async fn lock_in_order(
+    keys: &[(KeyspaceName, Bytes, Lock)],
+    exec: &mut Exec<'_>,
+) -> Result<Values> {
     let Some((keyspace, key, lock)) = keys.first() else { return Ok(Values::new()) };
     if keys.len() > 1
         && let LockResult::Values(values) =

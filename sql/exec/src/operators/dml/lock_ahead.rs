@@ -9,6 +9,7 @@ use crate::operators::{Exec, NO_OUTER, Outer, key_of, place_of, table_access};
 use bytes::Bytes;
 use std::slice::from_ref;
 use std::time::Duration;
+use trandb_sql_catalog::row_patch::RowPatch;
 use trandb_sql_catalog::store::{LockMode, LockRequest, LockResult, ReadMode};
 use trandb_sql_catalog::stored::StoredRow;
 use trandb_sql_expr::plan::{Expr, KeyValues, LockWait, Scan};
@@ -58,28 +59,54 @@ pub(super) async fn lock_remote_rows(
     Ok((keys, locked))
 }
 
+/// A row that a statement has locked by its key.
+pub(super) struct KeyedRow {
+    /// The row as the scan returns it.
+    pub(super) found: Row,
+    pub(super) row: StoredRow,
+    /// The stored form, if only the columns of a [`RowPatch`] were decoded.
+    pub(super) patched: Option<Bytes>,
+}
+
 /// Decodes the latest version of a row, and returns it if it passes the scan's filter.
 async fn filtered(
-    scan: &Scan,
+    (scan, patch): (&Scan, Option<&RowPatch>),
     key: Bytes,
     value: Option<Bytes>,
     exec: &mut Exec<'_>,
-) -> Result<Option<(Row, StoredRow)>> {
-    let Some(row) = read_locked(&scan.table, key, value, |column| scan.loads(column), exec).await? else {
-        return Ok(None);
+) -> Result<Option<KeyedRow>> {
+    let keyed = match (value, patch) {
+        (Some(stored), Some(patch)) if RowPatch::applies_to(&stored) => {
+            let (found, row) = patch.read(key, &stored)?;
+            KeyedRow { found, row, patched: Some(stored) }
+        }
+        (value, _) => {
+            let Some(row) = read_locked(&scan.table, key, value, |column| scan.loads(column), exec).await?
+            else {
+                return Ok(None);
+            };
+            KeyedRow {
+                found: row.values.iter().cloned().chain([row.version.into()]).collect(),
+                row,
+                patched: None,
+            }
+        }
     };
-    let found: Row = row.values.iter().cloned().chain([row.version.into()]).collect();
     let filter = scan.filter.as_ref().filter(|_| !scan.facts().is_filter_implied);
-    Ok(exec.condition_holds(filter, &found).await?.then_some((found, row)))
+    Ok(exec.condition_holds(filter, &keyed.found).await?.then_some(keyed))
 }
 
 /// The result of a lock request for a row whose latest version fails the scan's filter. None if it passes.
-async fn unless_passing(scan: &Scan, key: &Bytes, exec: &mut Exec<'_>) -> Result<Option<LockResult>> {
+async fn unless_passing(
+    read @ (scan, _): (&Scan, Option<&RowPatch>),
+    key: &Bytes,
+    exec: &mut Exec<'_>,
+) -> Result<Option<LockResult>> {
     let reads_one_key = std::mem::replace(&mut exec.store.views.current.reads_one_key, true);
     let value = exec.store.get(&scan.table.rows.keyspace, key, ReadMode::Snapshot).await;
     exec.store.views.current.reads_one_key = reads_one_key;
     let value = value?;
-    let passes = filtered(scan, key.clone(), value.clone(), exec).await?.is_some();
+    let passes = filtered(read, key.clone(), value.clone(), exec).await?.is_some();
     Ok((!passes).then_some(LockResult::Latest { value, is_locked: false }))
 }
 
@@ -88,11 +115,11 @@ async fn unless_passing(scan: &Scan, key: &Bytes, exec: &mut Exec<'_>) -> Result
 /// At `READ COMMITTED`, one that reads a single free row and nothing else needs no snapshot. Then this returns the result of its scan, with
 /// the stored row. Otherwise the statement still has to run its plan.
 pub(super) async fn lock_by_key(
-    scan: &Scan,
+    read @ (scan, _): (&Scan, Option<&RowPatch>),
     mode: LockMode,
     is_only_read: bool,
     exec: &mut Exec<'_>,
-) -> Result<Option<Option<(Row, StoredRow)>>> {
+) -> Result<Option<Option<KeyedRow>>> {
     let began = exec.measuring_time();
     let tries_latest = !exec.store.has_single_snapshot() && scan.facts().reads_one_key && is_only_read;
     let keyspace = &scan.table.rows.keyspace;
@@ -106,11 +133,14 @@ pub(super) async fn lock_by_key(
         exec.check()?;
         let failing = match scan.facts().tests_only_key {
             true => None,
-            false => Box::pin(unless_passing(scan, &key, exec)).await?,
+            false => Box::pin(unless_passing(read, &key, exec)).await?,
         };
         let (keys, wait) = (from_ref(&key), Duration::MAX);
         let locked = match failing {
             Some(latest) => latest,
+            None if let Some(value) = exec.store.lock_latest_local(keyspace, &key, mode) => {
+                LockResult::Latest { value, is_locked: true }
+            }
             None => {
                 exec.store
                     .lock_ahead(LockRequest::Rows { keyspace, keys, mode, filter: None, wait, tries_latest })
@@ -130,7 +160,7 @@ pub(super) async fn lock_by_key(
 
     exec.count_scans(&scan.table, &scan.access, 1);
     let exists = value.is_some();
-    let result = filtered(scan, key, value, exec).await?;
+    let result = filtered(read, key, value, exec).await?;
     if result.is_some() && !is_locked {
         // The leader could not evaluate the filter.
         return Ok(None);

@@ -1,6 +1,6 @@
 //! Runs `SELECT … FOR UPDATE` of one row by its primary key without a snapshot.
 
-use super::lock_ahead::{is_by_primary_key, lock_by_key};
+use super::lock_ahead::{KeyedRow, is_by_primary_key, lock_by_key};
 use super::write::own_version;
 use crate::operators::{Exec, Outer};
 use trandb_sql_catalog::store::LockMode;
@@ -50,8 +50,8 @@ pub async fn lock_single_row(plan: &Plan, exec: &mut Exec<'_>) -> Result<Option<
     if !applies {
         return Ok(None);
     }
-    let Some(found) = lock_by_key(scan, locked.mode, true, exec).await? else { return Ok(None) };
-    let Some((mut row, stored)) = found else { return Ok(Some(Vec::new())) };
+    let Some(found) = lock_by_key((scan, None), locked.mode, true, exec).await? else { return Ok(None) };
+    let Some(KeyedRow { found: mut row, row: stored, .. }) = found else { return Ok(Some(Vec::new())) };
 
     if stored.version.xmin() != own_version(exec).xmin() {
         exec.store.0.transaction_locks().note_unchanged_row(&scan.table.rows.keyspace, &stored.key);

@@ -66,7 +66,7 @@ impl Layout {
     /// Sets a column of the target in a row of the table.
     pub(super) fn set(&self, row: &mut Row, place: usize, value: Value) {
         if let Some(place) = self.place(place) {
-            row[place] = value;
+            row[place].set(value);
         }
     }
 }

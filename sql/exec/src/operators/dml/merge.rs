@@ -9,9 +9,8 @@ use crate::operators::queue::{Queue, Queued};
 use crate::operators::{Exec, Operator, Outer};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use trandb_sql_catalog::definitions::{ObjectId, TriggerEvent};
-use trandb_sql_catalog::store::{Lock, LockMode};
+use trandb_sql_catalog::store::{KeyspaceName, Lock, LockMode};
 use trandb_sql_expr::plan::{CheckedRow, Expr, MergeAction, MergeClause, Plan};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Row, Value};
@@ -198,7 +197,7 @@ fn matched_twice() -> SqlError {
 }
 
 async fn apply(part: &mut Part<'_>, changes: Vec<(Decision, Row)>, exec: &mut Exec<'_>) -> Result<()> {
-    let mut deleted: BTreeMap<Arc<str>, Vec<Bytes>> = BTreeMap::new();
+    let mut deleted: BTreeMap<KeyspaceName, Vec<Bytes>> = BTreeMap::new();
     for (decision, _) in &changes {
         if let Decision::Delete(old) = decision {
             deleted.entry(old.member.table().rows.keyspace.clone()).or_default().push(old.row.key.clone());

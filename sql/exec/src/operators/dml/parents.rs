@@ -6,10 +6,9 @@ use super::recheck::concurrent_update;
 use crate::operators::Exec;
 use bytes::Bytes;
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Catalog, ForeignKey, Index, Table};
 use trandb_sql_catalog::encoding::KeyBuilder;
-use trandb_sql_catalog::store::{Lock, LockMode, ReadMode};
+use trandb_sql_catalog::store::{KeyspaceName, Lock, LockMode, ReadMode};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Row, Value, as_in_column};
 
@@ -85,7 +84,7 @@ pub(super) fn parent_lock(
     key: &ForeignKey,
     wanted: &[Value],
     catalog: &Catalog,
-) -> Option<(Arc<str>, Bytes, Lock)> {
+) -> Option<(KeyspaceName, Bytes, Lock)> {
     let to = catalog.table(key.to).filter(|to| !to.is_partitioned() && !wanted.iter().any(Value::is_null))?;
     let index = index_of(key, to).filter(|index| index.id == to.rows.id)?;
     Some((index.keyspace.clone(), entry_of(key, to, index, wanted), KEY_SHARE))

@@ -1,12 +1,16 @@
 //! One change of a statement while it runs: its assignments and its result.
 
+use super::change_log;
 use super::find::ToChange;
+use super::lock_ahead::{KeyedRow, lock_by_key};
+use super::recheck::is_touched;
 use super::write::own_version;
 use super::writer::{Locked, Writer};
 use crate::operators::queue::{Queue, Queued, pop_record};
 use crate::operators::spill::RowCollector;
 use crate::operators::{BATCH, Exec};
 use futures_util::future::BoxFuture;
+use trandb_api::boxed;
 use trandb_sql_catalog::store::LockMode;
 use trandb_sql_expr::plan::{Assignments, Change, Expr, Plan, TargetKind};
 use trandb_sql_types::error::{Result, SqlError};
@@ -66,7 +70,74 @@ impl<'a> Part<'a> {
         }
     }
 
+    /// See [`lock_by_key`].
+    async fn lock_named_row(
+        &mut self,
+        plan: &Plan,
+        mode: LockMode,
+        exec: &mut Exec<'_>,
+    ) -> Result<Option<Option<(Row, Locked)>>> {
+        let (Plan::Scan(scan), TargetKind::Table, true) = (plan, self.change.target, self.is_whole_statement)
+        else {
+            return Ok(None);
+        };
+        let (change, rewrites) = (self.change, exec.nested_rewrites());
+        let is_only_read = !change.facts().needs_database;
+        let may_patch =
+            is_only_read && scan.facts().reads_one_key && !change_log::is_logged(&change.table, exec);
+        let patch = may_patch.then(|| change.patch()).flatten();
+        Ok(match lock_by_key((scan, patch), mode, is_only_read, exec).await? {
+            Some(Some(KeyedRow { found, row, patched }))
+                if !is_touched(&change.table, &row, exec).await? =>
+            {
+                self.writer.patched = patch.zip(patched);
+                Some(Some((found, Locked { member: self.writer.members.root.clone(), row, rewrites })))
+            }
+            other => other.map(|_| None),
+        })
+    }
+
+    pub(super) async fn delete_all(
+        &mut self,
+        found: &Plan,
+        condition: Option<&Expr>,
+        exec: &mut Exec<'_>,
+    ) -> Result<()> {
+        match self.lock_named_row(found, LockMode::Exclusive, exec).await? {
+            Some(Some((found, old))) => self.delete(old, found, exec).await,
+            Some(None) => Ok(()),
+            None => {
+                boxed(|| async move {
+                    let mut rows = ToChange::find(found, LockMode::Exclusive, self, exec).await?;
+                    while let Some((found, old)) = rows.next(condition, self, exec).await? {
+                        self.delete(old, found, exec).await?;
+                    }
+                    Ok(())
+                })
+                .await
+            }
+        }
+    }
+
     pub(super) async fn update_all(
+        &mut self,
+        found: &Plan,
+        condition: Option<&Expr>,
+        assignments: &Assignments,
+        exec: &mut Exec<'_>,
+    ) -> Result<()> {
+        match self.lock_named_row(found, LockMode::Update, exec).await? {
+            Some(Some((found, mut old))) => {
+                let row = assigned(assignments, &old, &found, exec).await?;
+                let row = self.writer.update(&mut old, row, exec).await?;
+                self.output(row, &[], exec).await
+            }
+            Some(None) => Ok(()),
+            None => boxed(|| self.update_found(found, condition, assignments, exec)).await,
+        }
+    }
+
+    async fn update_found(
         &mut self,
         found: &Plan,
         condition: Option<&Expr>,

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
 use trandb_sql_catalog::deferred::Waiting;
 use trandb_sql_catalog::definitions::{Catalog, ForeignKey, Index, ObjectId, OnChange, Table};
-use trandb_sql_catalog::store::{LockRequest, ReadMode};
+use trandb_sql_catalog::store::{KeyspaceName, LockRequest, ReadMode};
 use trandb_sql_catalog::stored::row_key;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::{Row, Value, equal};
@@ -145,7 +145,7 @@ pub(super) struct ForeignKeyQueue {
     /// In the order of the changes: a row can take a key only after another one has given it up, whose children have moved by then.
     pub(super) parents: Queue<ParentChange>,
     /// By keyspace, rows that have left their partition or have other values in a unique index now. Their locks must become exclusive.
-    pub(super) rekeyed: BTreeMap<Arc<str>, Queue<Bytes>>,
+    pub(super) rekeyed: BTreeMap<KeyspaceName, Queue<Bytes>>,
 }
 
 impl ForeignKeyQueue {

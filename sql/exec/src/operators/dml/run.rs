@@ -1,6 +1,5 @@
 //! The entry points for statements that change rows.
 
-use super::find::ToChange;
 use super::part::{Changed, Part};
 use super::statement::{Written, begin, finish};
 use super::{insert, merge, references, unique};
@@ -9,7 +8,6 @@ use futures_util::future::BoxFuture;
 use trandb_api::boxed;
 use trandb_sql_catalog::definitions::TriggerEvent;
 use trandb_sql_catalog::definitions::publications::Operation;
-use trandb_sql_catalog::store::LockMode;
 use trandb_sql_expr::plan::{Change, ChangeKind, Expr, Plan, TargetKind, has_overlap};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Row, weight};
@@ -110,12 +108,7 @@ async fn run_rows(mut part: Part<'_>, exec: &mut Exec<'_>) -> Result<Changed> {
         ChangeKind::Merge { found, condition, clauses } => {
             Box::pin(merge::merge(&mut part, found, condition, clauses, exec)).await?
         }
-        ChangeKind::Delete { found, condition } => {
-            let mut rows = ToChange::find(found, LockMode::Exclusive, &mut part, exec).await?;
-            while let Some((found, old)) = rows.next(condition.as_ref(), &mut part, exec).await? {
-                part.delete(old, found, exec).await?;
-            }
-        }
+        ChangeKind::Delete { found, condition } => part.delete_all(found, condition.as_ref(), exec).await?,
     }
     for event in events.iter().rev() {
         Box::pin(part.writer.firing.after_statement(&part.writer.members.root, *event, exec)).await?;

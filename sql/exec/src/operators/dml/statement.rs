@@ -11,6 +11,7 @@ use crate::operators::{ACCESS_METHODS, Exec, NO_OUTER, WRITE_OBSERVERS};
 use std::any::Any;
 use std::collections::BTreeSet;
 use std::fmt;
+use trandb_api::{Immediate, boxed};
 use trandb_sql_catalog::deferred::TableSet;
 use trandb_sql_catalog::definitions::{ObjectId, Table};
 use trandb_sql_expr::plan::Expr;
@@ -113,8 +114,9 @@ impl Exec<'_> {
     }
 
     /// Evaluates an expression of a change, which has no enclosing query.
-    pub(super) async fn of_row(&mut self, expr: &Expr, row: &[Value]) -> Result<Value> {
-        self.compute(expr, row, &NO_OUTER).await
+    #[inline]
+    pub(super) fn of_row<'f>(&'f mut self, expr: &'f Expr, row: &'f [Value]) -> Immediate<'f, Result<Value>> {
+        self.compute(expr, row, &NO_OUTER)
     }
 
     /// Whether a condition is true, or absent.
@@ -188,7 +190,7 @@ pub(super) async fn finish<T>(done: Result<T>, exec: &mut Exec<'_>) -> Result<T>
     }
     let done = done?;
     if has_work {
-        Box::pin(run_queues(exec)).await?;
+        boxed(|| run_queues(exec)).await?;
     }
     for observer in WRITE_OBSERVERS {
         if let Some(work) = observer.statement_ended(exec) {

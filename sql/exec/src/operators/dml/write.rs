@@ -8,6 +8,7 @@ use trandb_api::fault::{Planted, is_planted};
 use trandb_sql_catalog::definitions::{Index, LoadState, Table};
 use trandb_sql_catalog::index::{Entry, entries, remove_common};
 use trandb_sql_catalog::large::{Encoded, encode_update, split};
+use trandb_sql_catalog::row_patch::RowPatch;
 use trandb_sql_catalog::row_version::RowVersion;
 use trandb_sql_catalog::store::{DuplicateError, Lock, LockMode};
 use trandb_sql_catalog::stored::{StoredRow, row_key, versioned_value};
@@ -18,6 +19,9 @@ use trandb_sql_expr::plan::Rules;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::zone::Clock;
 use trandb_sql_types::value::{Row, Value, to_text};
+
+/// The columns of a row that were decoded, and its stored form.
+pub(super) type Patched<'a> = (&'a RowPatch, Bytes);
 
 /// Computes the generated columns, and the hidden ones of indexes.
 pub(in crate::operators) async fn generate(rules: &Rules, row: &mut Row, exec: &mut Exec<'_>) -> Result<()> {
@@ -60,26 +64,43 @@ pub(in crate::operators) async fn check(
     row: &[Value],
     exec: &mut Exec<'_>,
 ) -> Result<()> {
+    check_patched(table, rules, (row, None), exec).await
+}
+
+/// The same for a row that may be decoded only in part.
+pub(super) async fn check_patched(
+    table: &Table,
+    rules: &Rules,
+    (row, patched): (&[Value], Option<&Patched<'_>>),
+    exec: &mut Exec<'_>,
+) -> Result<()> {
     trandb_sql_types::value::size::announce(row.iter().map(Value::weight).sum())?;
-    for (column, value) in table.columns.iter().zip(row) {
-        if value.is_null() && table.refuses_null(column) {
+    let failing = || match patched {
+        Some((patch, stored)) => shown(table, &patch.completed(table, stored, row)),
+        None => shown(table, row),
+    };
+    for (place, (column, value)) in table.columns.iter().zip(row).enumerate() {
+        if value.is_null()
+            && patched.is_none_or(|(patch, _)| patch.reads(place))
+            && table.refuses_null(column)
+        {
             let message = format!(
                 "null value in column \"{}\" of relation \"{}\" violates not-null constraint",
                 column.name, table.name
             );
             return Err(SqlError::new(state::NOT_NULL_VIOLATION, message)
-                .detail(format!("Failing row contains ({}).", shown(table, row)))
+                .detail(format!("Failing row contains ({}).", failing()))
                 .table(&table.name)
                 .in_schema(table.schema)
                 .column(&column.name));
         }
     }
     for (name, condition) in &rules.checks {
-        if exec.of_row(condition, row).await? == Value::Bool(false) {
+        if matches!(exec.of_row(condition, row).await?, Value::Bool(false)) {
             let message =
                 format!("new row for relation \"{}\" violates check constraint \"{name}\"", table.name);
             return Err(SqlError::new(state::CHECK_VIOLATION, message)
-                .detail(format!("Failing row contains ({}).", shown(table, row)))
+                .detail(format!("Failing row contains ({}).", failing()))
                 .table(&table.name)
                 .in_schema(table.schema)
                 .constraint(name));
@@ -242,10 +263,12 @@ pub(in crate::operators) async fn insert_version(
 
 /// Whether two values certainly have the same encoding.
 fn is_identical(old: &Value, new: &Value) -> bool {
-    matches!(
-        old,
-        Value::Null | Value::Bool(_) | Value::Int(_) | Value::Text(_) | Value::Uuid(_) | Value::Timestamp(_)
-    ) && old == new
+    match (old, new) {
+        (Value::Null, Value::Null) => true,
+        (Value::Int(old), Value::Int(new)) => old == new,
+        (Value::Bool(_) | Value::Text(_) | Value::Uuid(_) | Value::Timestamp(_), _) => old == new,
+        _ => false,
+    }
 }
 
 /// Whether some columns of two rows certainly have the same encoding.
@@ -262,19 +285,24 @@ pub(super) fn are_identical(
 ///
 /// # Errors
 /// `23505` if another row has the new key.
-pub(in crate::operators) async fn update(
+pub(super) async fn update(
     table: &Arc<Table>,
     before: &StoredRow,
-    row: &[Value],
+    (row, patched): (&[Value], Option<&Patched<'_>>),
     exec: &mut Exec<'_>,
 ) -> Result<()> {
     let is_kept = |index: &Index| are_identical(table, index.needs(), &before.values, row);
     let key = if is_kept(&table.rows) { before.key.clone() } else { row_key(table, row) };
     let version = before.version.updated_by(own_version(exec), &before.key);
-    let Encoded { row: value, mut writes } =
-        encode_update(table, before, (&key[..], row, version), &|| Some(large::salt(table, &key, exec)))?;
-    writes.append(&mut large::planted_deletions(before));
-    large::write_values(table, writes, exec).await?;
+    let salt = || Some(large::salt(table, &key, exec));
+    let Encoded { row: value, mut writes } = match patched {
+        Some((patch, stored)) => split(table, &key, patch.apply(stored, row, version)?, &salt)?,
+        None => encode_update(table, before, (&key[..], row, version), &salt)?,
+    };
+    if !writes.is_empty() || !before.large.is_empty() {
+        writes.append(&mut large::planted_deletions(before));
+        large::write_values(table, writes, exec).await?;
+    }
     let is_moved = key != before.key;
     if is_moved {
         Box::pin(movement::record(table, before, Some(&key), exec)).await?;

@@ -2,6 +2,7 @@
 
 use super::member::{Member, Members};
 use super::triggers::{self, Firing};
+use super::write::Patched;
 use super::{change_log, exclusion, large, movement, references, unique, write};
 use crate::operators::key_set::row_key_in;
 use crate::operators::{Exec, WRITE_OBSERVERS, table_access};
@@ -31,11 +32,13 @@ pub(super) struct Writer<'a> {
     pub(super) firing: Firing,
     /// An update may move a row to another partition.
     pub(super) may_move: bool,
+    /// Set if the one row that it updates is decoded only in part.
+    pub(super) patched: Option<Patched<'a>>,
 }
 
 impl<'a> Writer<'a> {
     pub(super) fn new(members: Members, firing: Firing) -> Self {
-        Self { members, checks: &[], firing, may_move: true }
+        Self { members, checks: &[], firing, may_move: true, patched: None }
     }
 
     pub(super) fn of_change(change: &'a Change, catalog: &Arc<Catalog>) -> Self {
@@ -182,14 +185,14 @@ impl<'a> Writer<'a> {
                 return Box::pin(self.move_row(old, row, exec)).await;
             }
             self.check_new(CheckedRow::New(TriggerEvent::Update), &member, &row, exec).await?;
-            write::check(table, rules, &row, exec).await?;
+            write::check_patched(table, rules, (&row, self.patched.as_ref()), exec).await?;
             self.require_unchanged(old, "updated", exec).await?;
 
             member.require_replica_identity(Operation::Update, &exec.environment.catalog)?;
             if change_log::is_logged(table, exec) {
                 Box::pin(change_log::update(table, &mut old.row, &mut row[..], exec)).await?;
             }
-            write::update(table, &old.row, &row, exec).await?;
+            write::update(table, &old.row, (&row, self.patched.as_ref()), exec).await?;
             exec.count_events(table, Event::Update, 1);
             exec.count_rewrite();
             references::note_parent(&member, &old.row.values, Some((&member, &row)), exec);

@@ -10,6 +10,7 @@ use super::spatial::JoinTree;
 use super::spill::SpilledRows;
 use super::{Exec, Operator, Outer, computed_weight, within};
 use std::sync::Arc;
+use trandb_api::boxed;
 use trandb_sql_catalog::encoding::is_exact;
 use trandb_sql_catalog::index::spatial::RTree;
 use trandb_sql_expr::plan::{Expr, Join, JoinKind, Kind, SpatialJoinKey};
@@ -260,10 +261,7 @@ impl<'p> JoinState<'p> {
         if let Left::Plan(left) = &mut self.left {
             left.evaluate_on_demand(Expr::has_effects);
         }
-        self.is_lazy = self.join.left.is_volatile()
-            || self.join.left.reads_cte()
-            || self.join.is_lateral && self.join.right.is_volatile()
-            || self.join.on.as_ref().is_some_and(Expr::has_effects);
+        self.is_lazy = self.join.has_ordered_effects();
     }
 
     /// Returns the next batch, which may be empty, or `None` at the end.
@@ -272,7 +270,7 @@ impl<'p> JoinState<'p> {
             return Ok(None);
         }
         if !std::mem::replace(&mut self.has_begun, true) {
-            Box::pin(self.begin(exec)).await?;
+            boxed(|| self.begin(exec)).await?;
         }
         if let Some(sent) = &mut self.sent {
             return Box::pin(sent.next(exec)).await;
@@ -281,7 +279,7 @@ impl<'p> JoinState<'p> {
         while pairs.len() < BATCH && allowance.is_left() {
             if self.current.is_none() {
                 if self.right.is_none() && self.found.len() == 0 && self.lefts.len() > 0 {
-                    Box::pin(self.look_up_lefts(exec)).await?;
+                    boxed(|| self.look_up_lefts(exec)).await?;
                 }
                 let Some(left) = self.lefts.next() else {
                     // A consumer with a limit may need no more.

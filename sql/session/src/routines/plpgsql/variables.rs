@@ -113,6 +113,17 @@ pub(crate) fn check_declarations(
     Ok(())
 }
 
+/// Whether a value needs no conversion.
+#[inline]
+fn fits(value: &Value, ty: Type, (to, modifier): Declared) -> bool {
+    modifier == Modifier::NONE
+        && match (value, to) {
+            (Value::Int(_), Type::Int8) if ty.is_integer() => true,
+            (Value::Int(number), Type::Int4) if ty.is_integer() => i32::try_from(*number).is_ok(),
+            _ => ty == to,
+        }
+}
+
 impl Interpreter<'_> {
     /// Gives a variable a value together with its type.
     pub(super) fn define(&mut self, slot: Slot, (value, ty): Typed) {
@@ -138,16 +149,7 @@ impl Interpreter<'_> {
     }
 
     pub(super) fn convert(&mut self, (value, ty): Typed, to: Declared) -> Result<Value> {
-        let fits = match (&value, to.0) {
-            (Value::Int(number), Type::Int4) => i32::try_from(*number).is_ok(),
-            (Value::Int(_), Type::Int8) => true,
-            _ => false,
-        };
-        if (if fits && ty.is_integer() { to.0 } else { ty }, Modifier::NONE) == to {
-            Ok(value)
-        } else {
-            convert((value, ty), to, &self.call.environment())
-        }
+        if fits(&value, ty, to) { Ok(value) } else { convert((value, ty), to, &self.call.environment()) }
     }
 
     pub(super) async fn evaluate_as(&mut self, expr: &Sql, ty: Type) -> Result<Value> {
@@ -201,7 +203,16 @@ impl Interpreter<'_> {
     }
 
     pub(super) fn assign(&mut self, Target { slot, field }: &Target, value: Typed) -> Result<()> {
-        let Some(name) = field else { return self.assign_variable(*slot, value) };
+        let Some(name) = field else {
+            if matches!(value.0, Value::Int(_))
+                && !self.is_record[*slot]
+                && fits(&value.0, value.1, self.call.types[*slot])
+            {
+                self.call.values[*slot].set(value.0);
+                return Ok(());
+            }
+            return self.assign_variable(*slot, value);
+        };
         let ty = self.call.types[*slot].0;
         let attributes = ty.attributes().unwrap_or_default();
         let position = attributes.iter().position(|field| *field.name == **name);

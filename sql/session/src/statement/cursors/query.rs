@@ -5,7 +5,7 @@ use crate::planning::Planned;
 use crate::planning::demand::Prefix;
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use trandb_sql_catalog::store::CATALOG;
+use trandb_sql_catalog::store::{CATALOG, KeyspaceName};
 use trandb_sql_exec::kv::CursorView;
 use trandb_sql_exec::operators::SuspendedQuery;
 use trandb_sql_expr::functions::Environment;
@@ -26,7 +26,7 @@ pub(crate) struct CursorQuery {
 }
 
 /// Adds the keyspaces that a plan reads. False if they are not known.
-fn add_keyspaces(plan: &Plan, keyspaces: &mut BTreeSet<Arc<str>>) -> bool {
+fn add_keyspaces(plan: &Plan, keyspaces: &mut BTreeSet<KeyspaceName>) -> bool {
     match plan {
         Plan::Scan(scan) if scan.table.hypertable.is_none() => {
             let indexes = std::iter::once(&scan.table.rows).chain(&scan.table.indexes);

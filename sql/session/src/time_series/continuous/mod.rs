@@ -9,8 +9,8 @@ use crate::schema::ddl::{Definition, run_ddl};
 use crate::{Session, StatementResult};
 use futures_util::future::BoxFuture;
 use refresh::{Refresh, aggregate};
-use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Catalog, Mark, ObjectId};
+use trandb_sql_catalog::store::KeyspaceName;
 use trandb_sql_exec::operators::continuous::{ALL_TIME, Times, has_records};
 use trandb_sql_expr::functions::time::bucket::time_of;
 use trandb_sql_expr::functions::time::bucket_grid::Buckets;
@@ -125,7 +125,7 @@ pub fn continuous_step(session: &mut Session) -> BoxFuture<'_, Result<()>> {
     })
 }
 
-async fn merge_log(session: &mut Session, id: ObjectId, log: &Arc<str>) -> Result<()> {
+async fn merge_log(session: &mut Session, id: ObjectId, log: &KeyspaceName) -> Result<()> {
     session.begin(None, Some(true), true, None).await?;
     let is_due = has_records(log, &mut session.transaction().store).await;
     session.roll_back().await;

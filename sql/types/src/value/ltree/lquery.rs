@@ -49,6 +49,7 @@ impl Level {
     }
 
     /// The least and the greatest number of labels that it matches.
+    #[inline]
     pub fn bounds(&self) -> (usize, usize) {
         self.quantifier.unwrap_or(if self.alternatives.is_empty() { (0, LABELS_MAX) } else { (1, 1) })
     }

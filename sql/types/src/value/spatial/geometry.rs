@@ -61,6 +61,7 @@ impl Geometry {
     }
 
     /// The exact planar bounding box. None if the geometry is empty.
+    #[inline]
     pub fn bounds(&self) -> Option<Bounds> {
         self.bounds
     }
