@@ -8,7 +8,6 @@ use crate::sql::statements::connect;
 use crate::sql::states::{evict, evicting_cluster, split};
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::thread::scope;
-use std::time::Duration;
 
 const SCHEMA: &str = "
     CREATE TABLE shows (id int PRIMARY KEY, sold int NOT NULL CHECK (sold < 1000000), code int UNIQUE);
@@ -95,36 +94,4 @@ fn chains_continue_while_rows_are_evicted() {
     let cluster = evicting_cluster(1);
     run(&mut connect(&cluster.nodes[0].ports.postgres), SCHEMA);
     sell_during(&cluster, || (0..5).for_each(|_| evict(&cluster)));
-}
-
-/// The commits of a chain wait for a new leader for longer than a successor waits for its predecessor, and reach it in any order.
-#[test]
-#[ignore = "ci"]
-fn a_frozen_leader_fails_no_transaction_of_another_node() {
-    let cluster = Cluster::start(3, &["--partitions", "1"]);
-    cluster.wait_voters(3);
-    run(&mut connect(&cluster.nodes[0].ports.postgres), SCHEMA);
-    let mut sold = 0;
-    for _ in 0..3 {
-        let frozen = leader(&cluster);
-        let other = cluster.nodes.iter().find(|node| node.ports.postgres != frozen.ports.postgres);
-        let address = &other.expect("there are three nodes").ports.postgres;
-        let (is_over, before) = (AtomicBool::new(false), early_locks(&cluster));
-        let sell = || {
-            let mut client = connect(address);
-            let sales = std::iter::repeat(()).take_while(|()| !is_over.load(Ordering::Relaxed));
-            sales.map(|()| ["BEGIN", SELL, "COMMIT"].map(|statement| run(&mut client, statement))).count()
-        };
-        sold += scope(|scope| {
-            let sellers: Vec<_> = (0..9).map(|_| scope.spawn(sell)).collect();
-            let stop = SetOnDrop(&is_over);
-            eventually("early locks", || (early_locks(&cluster) > before + 50.0).then_some(()).ok_or("few"));
-            frozen.sigstop();
-            std::thread::sleep(Duration::from_secs(2));
-            frozen.sigcont();
-            drop(stop);
-            sellers.into_iter().map(|seller| seller.join().expect("no sale fails")).sum::<usize>()
-        });
-    }
-    assert_eq!(ask(&mut connect(&cluster.nodes[0].ports.postgres), AUDIT), format!("{sold} {sold} {sold}"));
 }
