@@ -17,11 +17,11 @@ pub struct KeyspaceName(Arc<Shared>);
 #[derive(Default)]
 struct Shared {
     name: Box<str>,
-    /// The two numbers of a [`Binding`], each below the serial number of its routing table.
+    /// Each word has the serial number of a routing table in its high half, and one field of the [`Binding`] in its low half.
     bound: [AtomicU64; 2],
 }
 
-/// What a name means in one routing table.
+/// The ID and partition to which one routing table resolves the name of a keyspace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Binding {
     /// The keyspace's ID.
