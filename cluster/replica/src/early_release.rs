@@ -53,6 +53,14 @@ fn put_of<'a>(step: &'a TxnStep, key: &EncodedKey) -> Option<&'a TxnPut> {
     effects.writes.iter().take(COMMIT_KEYS_MAX).find(|put| put.key == *key)
 }
 
+/// Whether a step is a commit that was given the value of a write with its lock.
+fn succeeds(step: &TxnStep, previous: &TxnPut) -> bool {
+    let TxnStep::Commit { effects, .. } = step else { return false };
+    let checksum = previous.value.as_deref().map(Checksum::of);
+    let mut reads = effects.reads.iter().take(COMMIT_KEYS_MAX);
+    checksum.is_some() && reads.any(|read| read.key == previous.key && read.checksum == checksum)
+}
+
 /// A commit, as it is compared with the proposals ahead of it.
 struct Comparison<'a> {
     txn: TxnId,
@@ -133,10 +141,15 @@ impl<C: Caller> Replica<C> {
         }
 
         let mut pending = self.writes.pending().take(AHEAD_MAX).enumerate();
+        let mut previous = None;
         let (position, step, put) = loop {
             let (position, Pending::Step(step)) = pending.next()? else { continue };
             let Some(place) = holders.iter().position(|holder| *holder == step.txn()) else { continue };
             let put = put_of(step, key)?;
+            // Refused commits are resent in any order. One that is ahead of its predecessor has a claim to that one's value.
+            if previous.replace(put).is_some_and(|previous| !succeeds(step, previous)) {
+                return None;
+            }
             holders.swap_remove(place);
             if holders.is_empty() {
                 break (position, step, put);

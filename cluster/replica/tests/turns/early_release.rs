@@ -84,6 +84,21 @@ fn a_commit_without_its_predecessor_is_refused() {
     assert!(output.contains("Refused(Predecessor"), "{output}");
 }
 
+/// Refused commits are resent in any order. Only the last of a chain has a value that no other successor was given.
+#[test]
+fn no_pending_value_has_two_successors() {
+    for (order, is_early) in [([1, 2, 3], true), ([3, 1, 2], false), ([1, 3, 2], false), ([2, 1, 3], false)] {
+        let mut runner = led();
+        runner.held = order.map(|number| (txn(number), key("a"), LockMode::Update)).into();
+        let mut output = lock(&mut runner, 4, true);
+        for number in order {
+            let reads = (number > 1).then(|| read("a", Timestamp::MAX, Some(number - 1)));
+            output += &commit(&mut runner, number, Vec::from_iter(reads), None);
+        }
+        assert_eq!(output.contains("Early"), is_early, "{order:?}: {output}");
+    }
+}
+
 #[test]
 fn a_commit_that_may_fail_keeps_its_lock() {
     let unchanged = || vec![read("b", at(0), None)];

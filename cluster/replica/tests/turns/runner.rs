@@ -13,6 +13,7 @@ use trandb_cluster::partition::PartitionState;
 use trandb_cluster::raft::{
     EntryLog, Group, GroupMessage, LogId, Membership, MembershipAt, NoArchive, Options, Record, Start, Vote,
 };
+use trandb_cluster::txn::HeldLock;
 use trandb_cluster::txn::{self, LockMode, Prepare, TxnApplied, TxnPut, TxnStep};
 use trandb_cluster::wire::{KeyOp, KeyResult, RangeScan};
 use trandb_cluster::{EncodedKey, KeyspaceId, NodeId, PartitionId, Timestamp, TxnId};
@@ -56,6 +57,8 @@ pub(crate) struct Runner {
     time: Duration,
     next_caller: u64,
     exits: Exits,
+    /// The locks that the next leader gathers.
+    pub(crate) held: Vec<HeldLock>,
 }
 
 impl Default for Runner {
@@ -98,6 +101,7 @@ impl Default for Runner {
             time,
             next_caller: 1,
             exits: Exits::default(),
+            held: Vec::new(),
         }
     }
 }
@@ -210,7 +214,8 @@ impl Runner {
         self.at(id).orphans.extend(effects.orphans.iter().map(|orphan| orphan.txn));
         self.at(id).checks.extend(effects.lock_checks);
         if let Some(term) = effects.gather_locks {
-            self.at(id).inputs.push(Input::LocksGathered { term, locks: Vec::new(), spans: Vec::new() });
+            let locks = std::mem::take(&mut self.held);
+            self.at(id).inputs.push(Input::LocksGathered { term, locks, spans: Vec::new() });
             text += &self.turn(id);
         }
         if let Some(number) = effects.number {
