@@ -14,6 +14,10 @@ const RESERVED: &str = "all analyse analyze and any array as asc asymmetric both
     offset on only or order placing primary references returning select some symmetric table then to trailing true union \
     unique user using variadic when where window with";
 
+/// The keywords of PostgreSQL 15 that can name only a function or a type.
+const FUNCTION_OR_TYPE_NAMES: &str = "authorization binary collation concurrently cross current_schema freeze full ilike inner is \
+    isnull join left like natural notnull outer overlaps right similar tablesample verbose";
+
 pub(super) fn is_string(token: Node<'_>) -> bool {
     matches!(token.kind(), STRING | ESC_STRING | UNICODE_ESC_STRING | DOLLAR_QUOTED_STRING | NATIONAL_STRING)
 }
@@ -168,6 +172,19 @@ impl Lowering<'_> {
         let mut name = QualifiedName::from(self.ident(segments.next().unwrap_or(node))?);
         for segment in segments {
             name.push(self.ident(segment)?);
+        }
+        Ok(name)
+    }
+
+    /// Lowers the name after `TABLE`, where the grammar accepts more keywords than after `FROM`.
+    pub(super) fn relation_name(&mut self, node: Node<'_>) -> Result<QualifiedName> {
+        let name = self.name(node)?;
+        let first = name.qualifiers.first().unwrap_or(&name.last);
+        if self.is_strict()
+            && !first.is_quoted
+            && FUNCTION_OR_TYPE_NAMES.split(' ').any(|word| word == first.name)
+        {
+            return Err(ParseError::near(&first.name, first.span.range().start));
         }
         Ok(name)
     }

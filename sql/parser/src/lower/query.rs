@@ -113,7 +113,7 @@ impl Lowering<'_> {
             }
             TABLE => {
                 let table = node.required(parts.next())?;
-                Query::of_relation(self.name(table)?, &[], table.has(ONLY_KW)).body
+                Query::of_relation(self.relation_name(table)?, &[], table.has(ONLY_KW)).body
             }
             PAREN_SELECT | PAREN_EXPR => QueryBody::Paren(self.query(node.required(parts.next())?)?),
             COMPOUND_SELECT => self.set_operations(node)?,

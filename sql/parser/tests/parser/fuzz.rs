@@ -41,6 +41,17 @@ fn check(text: &str) -> bool {
 }
 
 #[test]
+fn a_keyword_after_table_is_refused_or_prints_as_a_name() {
+    for (word, is_name) in
+        [("full", false), ("LEFT", false), ("verbose", false), ("\"full\"", true), ("value", true)]
+    {
+        for form in ["TABLE ?", "TABLE ONLY ?", "TABLE ?.t"] {
+            assert_eq!(check(&form.replace('?', word)), is_name, "{form} with {word}");
+        }
+    }
+}
+
+#[test]
 fn operators_that_the_stored_format_splits_print_as_one() {
     for operator in ["=~", "=@", "+~", "+@", "*~", "*@", "/~", "/@", "^-", "^+", "^~"] {
         for form in ["1 ? 2", "1 ? 2 ? 3 || 4", "1 + 2 ? 3 LIKE 4", "1 ? ANY (a)", "1 = (? 2)"] {
