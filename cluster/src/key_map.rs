@@ -32,6 +32,12 @@ pub(crate) fn head_of(key: &[u8]) -> Head {
     (u64::from_be_bytes(*first), u64::from_be_bytes(*last).checked_shl(8 * overlap).unwrap_or(0))
 }
 
+/// A number with the same order.
+#[inline]
+pub(crate) fn as_number((high, low): Head) -> u128 {
+    u128::from(high) << 64 | u128::from(low)
+}
+
 #[derive(Clone)]
 struct Key {
     head: Head,
@@ -80,9 +86,17 @@ impl<V> Leaf<V> {
                 Some(Ordering::Greater) | None => return Err(near + 1),
                 Some(Ordering::Less) => {}
             },
+            Some(Ordering::Greater) if near == 0 => return Err(0),
             Some(Ordering::Greater) | None => {}
         }
-        self.entries.binary_search_by(|(known, _)| known.compare(head, key))
+        // A search by heads alone has no branches.
+        let wanted = as_number(head);
+        let first = self.entries.partition_point(|(known, _)| as_number(known.head) < wanted);
+        match self.entries[first..].first().filter(|(known, _)| known.head == head) {
+            None => Err(first),
+            Some((known, _)) if known.compare(head, key).is_eq() => Ok(first),
+            Some(_) => self.entries.binary_search_by(|(known, _)| known.compare(head, key)),
+        }
     }
 }
 

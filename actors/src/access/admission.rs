@@ -7,17 +7,21 @@ use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::slice::from_ref;
 use std::sync::Arc;
+use trandb_api::KeyspaceName;
 use trandb_api::txn::{CommitCondition, LockRequest, Mutation, Range};
 use trandb_backend::{OpReply, RequestContext};
 use trandb_cluster::access::{Permission, Rules, UserId};
+use trandb_cluster::compression::Compression;
 use trandb_cluster::feed::FeedChange;
 use trandb_cluster::ingest::SortedBatch;
 use trandb_cluster::keyspace::SQL_CATALOG;
 use trandb_cluster::limits::KEYSPACE_BYTES_MAX;
 use trandb_cluster::system::DEFAULT_KEYSPACE;
+use trandb_cluster::table::RoutingTable;
 use trandb_cluster::txn::{LockMode, TxnKey, TxnOp, TxnRequest, TxnResponse, TxnWrite};
 use trandb_cluster::wire::{KeyOp, KeyResult, Page, ScanRequest};
 use trandb_cluster::{Error, KeyspaceId};
+use trandb_coordinator::local::Route;
 use trandb_coordinator::scan_request;
 
 /// A key operation, reduced to the fields that rate limits and the audit log need.
@@ -372,8 +376,27 @@ impl Admission<'_> {
         Ok(Some(Admitted { rules, user, requested }))
     }
 
+    /// Resolves a keyspace's name for an operation of SQL on this node's replica. None if it needs the general form: it is compressed, its
+    /// operations are metered, or `is_usable` refuses it.
+    #[inline]
+    pub(crate) fn local_route(
+        self,
+        name: &KeyspaceName,
+        locks: bool,
+        context: &RequestContext,
+        is_usable: impl FnOnce(KeyspaceId, &Arc<RoutingTable>) -> bool,
+    ) -> Option<Route> {
+        let routes = self.context.routes.borrow();
+        let route @ (keyspace, _) = routes.route(name)?;
+        let is_admitted = keyspace.compression() == Compression::None
+            && is_usable(keyspace, &routes.table)
+            && self.admits_unmetered(routes.table.rules(), keyspace, locks, context);
+        is_admitted.then_some(route)
+    }
+
     /// Whether [`Self::admit_session_op`] would admit an operation on a keyspace, and neither charge nor audit it.
-    pub(crate) fn admits_unmetered(
+    #[inline]
+    fn admits_unmetered(
         self,
         rules: &Rules,
         keyspace: KeyspaceId,

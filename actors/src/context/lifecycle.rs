@@ -1,7 +1,7 @@
 //! Whether the node has started, is fit, is stopping or has failed.
 
 use super::{Fatal, VersionFence};
-use arc_swap::ArcSwapOption;
+use crossbeam_utils::atomic::AtomicCell;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
 use tokio::sync::{SetOnce, watch};
@@ -13,7 +13,7 @@ pub(crate) struct Lifecycle {
     /// Set once the routes have every change that the system group committed before this node started.
     pub(crate) caught_up: SetOnce<()>,
     /// This node's verdict on its own fitness.
-    pub(crate) unfit: ArcSwapOption<Unfit>,
+    pub(crate) unfit: AtomicCell<Option<Unfit>>,
     /// Set when the node begins to hand over its work.
     pub(crate) stopping: AtomicBool,
     /// Set when the node must stop, with the reason.
@@ -27,7 +27,7 @@ pub(crate) struct Lifecycle {
 impl Lifecycle {
     /// This node's verdict.
     pub(crate) fn unfit(&self) -> Option<Unfit> {
-        self.unfit.load().as_deref().copied()
+        self.unfit.load()
     }
 
     /// Whether this node is handing over and will stop.

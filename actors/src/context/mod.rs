@@ -215,6 +215,7 @@ impl NodeContext {
     ///
     /// # Errors
     /// `unavailable` until the node has caught up with the system group, and while a stalled disk keeps it behind.
+    #[inline]
     pub(crate) fn check_caught_up(&self) -> Result<(), Error> {
         let is_behind = || {
             let routes = self.routes.borrow();

@@ -7,7 +7,8 @@ use crate::txn::Txns;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::time::Duration;
-use trandb_api::txn::{BeginOptions, Transaction};
+use trandb_api::KeyspaceName;
+use trandb_api::txn::{BeginOptions, LocalKeys, Range, Transaction, VisitValue};
 use trandb_backend::rules::txn_is_write;
 use trandb_backend::{ChangedKeys, KeyValue, OpReply, RequestContext, wait_for_memory};
 use trandb_cluster::access::SignedIn;
@@ -17,14 +18,38 @@ use trandb_cluster::settings::FOLLOWER_READS;
 use trandb_cluster::txn::{TxnRequest, TxnResponse};
 use trandb_cluster::wire::{KeyOp, PackedEntries, Page, ScanRequest, Versioned};
 use trandb_cluster::{EncodedKey, Error, Key, KeyspaceId, Timestamp, TxnId};
+use trandb_coordinator::local::{Route, range_scan, with_gets};
 
 /// Each operation of a batch counts as a result of this size.
 const OP_BYTES: usize = 256;
+
+impl Database {
+    /// Admits a read of SQL outside of a transaction, unless it is traced.
+    fn local_route(
+        &self,
+        name: &KeyspaceName,
+        at: Option<Timestamp>,
+        context: &RequestContext,
+    ) -> Option<Route> {
+        if !self.kv.principal.is_sql() || context.trace.is_some_and(|trace| trace.sampled) {
+            return None;
+        }
+        Admission::of(&self.kv).local_route(name, false, context, |keyspace, table| {
+            at.is_none_or(|at| table.check_readable(keyspace, at).is_ok() && self.kv.is_known_past(at))
+        })
+    }
+}
 
 impl KeyValue for Database {
     fn keyspace(&self, name: Option<&str>) -> Result<KeyspaceId, Error> {
         self.kv.context.check_caught_up()?;
         self.kv.keyspace(name)
+    }
+
+    fn bound_keyspace(&self, name: &KeyspaceName) -> Option<KeyspaceId> {
+        self.kv.context.check_caught_up().ok()?;
+        let bound = self.kv.context.routes.borrow().route(name);
+        bound.map(|(keyspace, _)| keyspace).or_else(|| self.kv.keyspace(Some(name)).ok())
     }
 
     fn execute(&self, ops: Vec<KeyOp>, context: RequestContext) -> BoxFuture<'static, Vec<OpReply>> {
@@ -39,6 +64,33 @@ impl KeyValue for Database {
         context: RequestContext,
     ) -> Option<Option<Versioned>> {
         Admission::of(&self.kv).get_now_allowed(&KeyOp::Get { key, at }, &context)
+    }
+
+    /// Needs no right: it reveals no data.
+    fn timestamp_now(&self) -> Option<Timestamp> {
+        self.kv.timestamp_now()
+    }
+
+    fn read_local(
+        &self,
+        (name, keys): (&KeyspaceName, LocalKeys<'_, '_>),
+        at: Option<Timestamp>,
+        context: &RequestContext,
+        visit: VisitValue<'_>,
+    ) -> Option<()> {
+        let (keyspace, only) = self.local_route(name, at, context)?;
+        with_gets((keyspace, keys), at, |gets| self.kv.visit_local(only, gets, visit))
+    }
+
+    fn scan_local(
+        &self,
+        range: &Range,
+        is_reverse: bool,
+        at: Timestamp,
+        context: &RequestContext,
+    ) -> Option<PackedEntries> {
+        let (keyspace, only) = self.local_route(&range.keyspace, Some(at), context)?;
+        self.kv.scan_whole_local(only, &range_scan(keyspace, range, is_reverse, at)?)
     }
 
     /// Needs no right: it comes from another node, never from a client.

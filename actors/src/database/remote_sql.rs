@@ -6,6 +6,7 @@ use crate::sql_peers;
 use crate::txn::Forwarder;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use trandb_api::KeyspaceName;
 use trandb_backend::{Activity, ForwardedStatement, Leader, RemoteSql, RequestContext, SessionRequest};
 use trandb_cluster::access::{Permission, SignedIn};
 use trandb_cluster::keyspace::Placement;
@@ -41,9 +42,12 @@ impl RemoteSql for Database {
     }
 
     /// Needs no right: it reads no data.
-    fn partition_count(&self, keyspace: &str) -> usize {
-        let table = &self.kv.context.routes.borrow().table;
-        table.keyspace(Some(keyspace)).map_or(1, |id| table.map().partitions_of(id).size_hint().0)
+    fn partition_count(&self, keyspace: &KeyspaceName) -> usize {
+        let routes = self.kv.context.routes.borrow();
+        match routes.route(keyspace) {
+            Some((id, None)) => routes.table.map().partitions_of(id).size_hint().0,
+            _ => 1,
+        }
     }
 
     /// Needs no right: it reads no data.

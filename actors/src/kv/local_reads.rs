@@ -7,6 +7,7 @@ use crate::mailboxes::{LeaderResponse, PartitionMessage, WaitingCaller};
 use crate::partition::step;
 use std::slice::from_ref;
 use std::time::Duration;
+use trandb_api::txn::VisitValue;
 use trandb_backend::RequestContext;
 use trandb_cluster::keyspace::Placement;
 use trandb_cluster::partition::PartitionState;
@@ -32,6 +33,18 @@ impl KvClient {
         let is_usable =
             (at.is_some() || found.ends.is_none()) && restore_value(key.keyspace(), &mut found).is_ok();
         (is_usable && self.check_headroom(found.value.len()).is_ok()).then_some(Some(found))
+    }
+
+    /// Visits the values of gets, if this node has them at once. `only` is their partition, if that is known.
+    #[inline]
+    pub(crate) fn visit_local(
+        &self,
+        only: Option<PartitionId>,
+        gets: &[KeyOp],
+        visit: VisitValue<'_>,
+    ) -> Option<()> {
+        let partition = only.or_else(|| self.common_partition(gets.iter().map(KeyOp::key)))?;
+        self.at_local_replica(partition, gets, None, |core| core.visit_values(gets, visit))
     }
 
     /// The partition of some keys, if they all have the same one.
@@ -79,7 +92,8 @@ impl KvClient {
     }
 
     /// Runs `read` on this node's replica, if that can serve these reads without waiting.
-    pub(crate) fn at_local_replica<T>(
+    #[inline]
+    fn at_local_replica<T>(
         &self,
         partition: PartitionId,
         ops: &[KeyOp],

@@ -108,7 +108,7 @@ impl KvClient {
     }
 
     /// Whether a snapshot is in the past, as far as this node knows without asking the oracle.
-    pub(super) fn is_known_past(&self, at: Timestamp) -> bool {
+    pub(crate) fn is_known_past(&self, at: Timestamp) -> bool {
         self.context.time.granted.is_past(at)
     }
 

@@ -73,7 +73,7 @@ fn sample(context: &NodeContext) -> Sample {
 }
 
 fn publish(context: &NodeContext, verdict: Option<Unfit>) {
-    context.lifecycle.unfit.store(verdict.map(Arc::new));
+    context.lifecycle.unfit.store(verdict);
     export(verdict);
     match verdict {
         Some(reason) => tracing::warn!(%reason, "the node is unfit to lead"),

@@ -170,7 +170,7 @@ impl Starting {
             },
             lifecycle: Lifecycle {
                 caught_up: SetOnce::new(),
-                unfit: ArcSwapOption::default(),
+                unfit: Default::default(),
                 stopping: AtomicBool::new(false),
                 failed: watch::Sender::new(None),
                 version_fence,

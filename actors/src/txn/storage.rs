@@ -11,7 +11,6 @@ use std::sync::Arc;
 use trandb_api::KeyspaceName;
 use trandb_api::txn::VisitValue;
 use trandb_backend::RequestContext;
-use trandb_cluster::compression::Compression;
 use trandb_cluster::system::DEFAULT_KEYSPACE;
 use trandb_cluster::table::RoutingTable;
 use trandb_cluster::times::Lifetime;
@@ -206,12 +205,9 @@ impl Storage for ClusterStorage<'_> {
 
 impl LocalStorage for ClusterStorage<'_> {
     fn admitted_route(&mut self, name: &KeyspaceName, locks: bool) -> Option<Route> {
-        let routes = self.kv.context.routes.borrow();
-        let route @ (keyspace, _) = routes.route(name)?;
-        let is_admitted = keyspace.compression() == Compression::None
-            && self.keyspaces.check_use(name, keyspace, &routes.table, |_| {}).is_ok()
-            && Admission::of(self.kv).admits_unmetered(routes.table.rules(), keyspace, locks, self.request);
-        is_admitted.then_some(route)
+        Admission::of(self.kv).local_route(name, locks, self.request, |keyspace, table| {
+            self.keyspaces.check_use(name, keyspace, table, |_| {}).is_ok()
+        })
     }
 
     fn local_timestamp(&mut self) -> Option<Timestamp> {
@@ -219,8 +215,7 @@ impl LocalStorage for ClusterStorage<'_> {
     }
 
     fn read_local(&mut self, only: Option<PartitionId>, gets: &[KeyOp], visit: VisitValue<'_>) -> Option<()> {
-        let partition = only.or_else(|| self.kv.common_partition(gets.iter().map(KeyOp::key)))?;
-        self.kv.at_local_replica(partition, gets, None, |core| core.visit_values(gets, visit))
+        self.kv.visit_local(only, gets, visit)
     }
 
     fn scan_local(&mut self, only: Option<PartitionId>, scan: &RangeScan) -> Option<PackedEntries> {

@@ -16,6 +16,7 @@ fn written(value: Bytes) -> Versioned {
     Versioned { value, version: OWN_VERSION, ends: None }
 }
 
+#[inline]
 pub(super) fn encode_in(keyspace: KeyspaceId, key: &[u8]) -> Result<EncodedKey, Error> {
     keyspace.keys().check(key)?;
     Ok(EncodedKey::from_parts(keyspace, key))

@@ -69,21 +69,52 @@ pub fn read(
     mode: ReadMode,
     visit: VisitValue<'_>,
 ) -> Option<()> {
-    let count = keys.len();
-    if !(1..=KEYS_MAX).contains(&count) || mode == ReadMode::Checked {
+    if mode == ReadMode::Checked {
         return None;
     }
-    counted(core, count, |core| {
+    counted(core, keys.len(), |core| {
         let (keyspace, only) = storage.admitted_route(keyspace, false)?;
-        let get = |key: &[u8]| Some(KeyOp::Get { key: encode_in(keyspace, key).ok()?, at: None });
-        if count == 1 {
-            return get_all(storage, core, (only, &mut [get(keys.next()?)?]), mode, visit);
+        with_gets((keyspace, keys), None, |gets| get_all(storage, core, (only, gets), mode, visit))
+    })
+}
+
+/// Passes the gets of some keys to `read`, unless they are too many.
+#[inline]
+pub fn with_gets(
+    (keyspace, keys): (KeyspaceId, LocalKeys<'_, '_>),
+    at: Option<Timestamp>,
+    read: impl FnOnce(&mut [KeyOp]) -> Option<()>,
+) -> Option<()> {
+    let get = |key: &[u8]| Some(KeyOp::Get { key: encode_in(keyspace, key).ok()?, at });
+    match keys.len() {
+        1 => read(&mut [get(keys.next()?)?]),
+        count @ 2..=KEYS_MAX => {
+            let mut gets = Vec::with_capacity(count);
+            for key in keys {
+                gets.push(get(key)?);
+            }
+            read(&mut gets)
         }
-        let mut gets = Vec::with_capacity(count);
-        for key in keys {
-            gets.push(get(key)?);
-        }
-        get_all(storage, core, (only, &mut gets), mode, visit)
+        _ => None,
+    }
+}
+
+/// The request for the first page of a range, or for its last one. None if the range is empty.
+#[inline]
+pub fn range_scan(keyspace: KeyspaceId, range: &Range, is_reverse: bool, at: Timestamp) -> Option<RangeScan> {
+    let first_of = |keyspace| Some(EncodedKey::from_parts(keyspace, b""));
+    let bound = |key: &[u8]| if key.is_empty() { first_of(keyspace) } else { encode_in(keyspace, key).ok() };
+    let start = bound(&range.start)?;
+    let end = range.end.as_deref().map_or_else(|| first_of(KeyspaceId(keyspace.0 + 1)), bound)?;
+    let (limit, bytes_max) = (page_limit(range.limit) as u32, SCAN_PAGE_BYTES_MAX as u32);
+    (start < end).then_some(RangeScan {
+        start,
+        end: Some(end),
+        at,
+        limit,
+        bytes_max,
+        keys_only: false,
+        is_reverse,
     })
 }
 
@@ -124,21 +155,16 @@ pub fn scan(
     let mode = if is_reverse { ReadMode::Snapshot } else { range.read_mode };
     counted(core, 1, |core| {
         let (keyspace, only) = storage.admitted_route(&range.keyspace, false)?;
-        let first_of = |keyspace| Some(EncodedKey::from_parts(keyspace, b""));
-        let bound =
-            |key: &[u8]| if key.is_empty() { first_of(keyspace) } else { encode_in(keyspace, key).ok() };
-        let start = bound(&range.start)?;
-        let end = range.end.as_deref().map_or_else(|| first_of(KeyspaceId(keyspace.0 + 1)), bound)?;
-        if end <= start || core.has_written() && core.own_in(&start, &end).next().is_some() {
+        let mut scan = range_scan(keyspace, range, is_reverse, Timestamp::ZERO)?;
+        if core.has_written() && core.own_in(&scan.start, scan.end.as_ref()?).next().is_some() {
             return None;
         }
         if read_time(core, None, mode).ok()?.is_none() {
             core.set_check_time(storage.local_timestamp()?);
         }
 
-        let (at, limit) = (keys::time_of(core, mode), page_limit(range.limit) as u32);
-        let bytes_max = SCAN_PAGE_BYTES_MAX as u32;
-        let scan = RangeScan { start, end: Some(end), at, limit, bytes_max, keys_only: false, is_reverse };
+        let at = keys::time_of(core, mode);
+        scan.at = at;
         let page = storage.scan_local(only, &scan)?;
         let (mut start, mut end) = (scan.start, scan.end?);
         match page.iter().next_back().filter(|_| page.more) {

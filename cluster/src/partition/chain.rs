@@ -62,11 +62,21 @@ impl Chain {
         EncodedKey::copied(self.key())
     }
 
-    #[inline]
+    #[inline(always)]
+    #[allow(clippy::inline_always, reason = "most callers use few of the fields")]
     pub(super) fn newest(&self) -> VersionView<'_> {
         match self {
             Self::Packed(packed) => packed.version(),
             Self::Loose(loose) => loose.versions.back().expect("a chain is never empty").view(),
+        }
+    }
+
+    /// Loads its key and its newest version into the processor's cache. The result must not be optimized away.
+    #[inline]
+    pub(super) fn prefetch(&self) -> u64 {
+        match self {
+            Self::Packed(packed) => packed.key().len() as u64,
+            Self::Loose(loose) => self.newest().timestamp.0 ^ u64::from(loose.key[0]),
         }
     }
 
@@ -132,13 +142,15 @@ impl Chain {
     }
 
     /// The newest version at or below `at`, which may be a tombstone.
-    #[inline]
+    #[inline(always)]
+    #[allow(clippy::inline_always, reason = "scans call it for each key")]
     pub(super) fn visible(&self, at: Timestamp) -> Option<VersionView<'_>> {
         // Nearly all reads need the latest version, so check it before searching.
-        let newest = self.newest();
-        if newest.timestamp <= at {
-            return Some(newest);
-        }
+        Some(self.newest()).filter(|newest| newest.timestamp <= at).or_else(|| self.search(at))
+    }
+
+    #[cold]
+    fn search(&self, at: Timestamp) -> Option<VersionView<'_>> {
         self.nth(self.count(|version| version.timestamp <= at).checked_sub(1)?)
     }
 

@@ -205,7 +205,7 @@ impl PartitionState {
                     let chain = self.keys.at(place);
                     self.counters.newest_changed(&key, Some(chain.newest()), expired);
                     if chain.len() == 1 {
-                        self.garbage.add(end, &key);
+                        self.garbage.add(end, &key[..]);
                     }
                 }
                 Err(_) if is_planted(Planted::EvictedValuesNeverExpire) => {}

@@ -13,7 +13,8 @@ use super::txn::is_mark;
 use crate::key::is_internal;
 use crate::mvcc::{PAST_OVERHEAD_BYTES, VersionView};
 use crate::timestamp::Timestamp;
-use std::collections::BTreeSet;
+use smallvec::SmallVec;
+use std::collections::BTreeMap;
 
 /// The bound below which history is no longer needed. A version at or before it makes the older versions of
 /// its key obsolete.
@@ -47,8 +48,8 @@ impl Horizon {
     }
 
     /// Removes up to `max` of the oldest obsolete versions from `chain`.
-    pub(super) fn prune(self, chain: &mut Chain, max: usize) -> Vec<Kept> {
-        let mut pruned = Vec::new();
+    pub(super) fn prune(self, chain: &mut Chain, max: usize) -> SmallVec<[Kept; 2]> {
+        let mut pruned = SmallVec::new();
         while pruned.len() < max
             && let Some(version) = chain.pop_oldest_if(|older, newer| self.ends(older, newer))
         {
@@ -74,32 +75,50 @@ impl Horizon {
 /// visit. So only keys with history have a cost.
 #[derive(Debug, Default)]
 pub(super) struct Garbage {
-    due: BTreeSet<(Timestamp, Box<[u8]>)>,
+    /// The keys of a commit share their time.
+    due: BTreeMap<Timestamp, SmallVec<[Box<[u8]>; 1]>>,
+    len: usize,
 }
 
 impl Garbage {
     /// The memory overhead of the keys with history.
     pub(super) fn bytes(&self) -> u64 {
-        (self.due.len() * PAST_OVERHEAD_BYTES) as u64
+        (self.len * PAST_OVERHEAD_BYTES) as u64
     }
 
     /// Notes a key that had no garbage until now.
-    pub(super) fn add(&mut self, since: Timestamp, key: &[u8]) {
-        self.due.insert((since, key.into()));
+    pub(super) fn add(&mut self, since: Timestamp, key: impl Into<Box<[u8]>>) {
+        self.len += 1;
+        match self.due.last_entry() {
+            Some(last) if *last.key() == since => last.into_mut(),
+            _ => self.due.entry(since).or_default(),
+        }
+        .push(key.into());
     }
 
     /// Whether any key may have garbage at or before the horizon.
     pub(super) fn reaches(&self, horizon: Horizon) -> bool {
-        self.due.first().is_some_and(|(since, _)| *since <= horizon.timestamp)
+        self.due.first_key_value().is_some_and(|(since, _)| *since <= horizon.timestamp)
     }
 
-    fn remove(&mut self, since: Timestamp, key: Box<[u8]>) {
-        self.due.remove(&(since, key));
-    }
-
-    /// The oldest `max` keys up to `floor`, oldest first.
-    fn upto(&self, floor: Timestamp, max: usize) -> Vec<(Timestamp, Box<[u8]>)> {
-        self.due.iter().take_while(|(since, _)| *since <= floor).take(max).cloned().collect()
+    /// Removes the oldest `max` keys up to `floor`, and returns them oldest first.
+    fn take(&mut self, floor: Timestamp, max: usize) -> Vec<(Timestamp, Box<[u8]>)> {
+        let mut taken = Vec::new();
+        while taken.len() < max
+            && let Some(mut first) = self.due.first_entry().filter(|first| *first.key() <= floor)
+        {
+            let (since, keys) = (*first.key(), first.get_mut());
+            let kept = keys.len().saturating_sub(max - taken.len());
+            taken.extend(keys.drain(kept..).map(|key| (since, key)));
+            if kept == 0 {
+                first.remove();
+            }
+        }
+        self.len -= taken.len();
+        // A key that was listed at two times returns twice at the same one.
+        taken.sort_unstable();
+        taken.dedup();
+        taken
     }
 }
 
@@ -119,21 +138,21 @@ impl PartitionState {
     pub fn gc_step(&mut self, steps_max: usize) -> usize {
         let horizon = self.horizon();
         let (mut steps, mut count) = (0, self.free_purged(steps_max));
-        let mut rest = self.garbage.upto(horizon.timestamp, steps_max).into_iter();
+        let mut rest = self.garbage.take(horizon.timestamp, steps_max).into_iter();
         for visited in 0.. {
             if visited % PREFETCHED_KEYS == 0 {
                 self.keys.prefetch(rest.as_slice().iter().map(|(_, key)| &**key));
             }
-            let Some((due, key)) = rest.next().filter(|_| steps < steps_max) else { break };
+            let Some((_, key)) = (steps < steps_max).then(|| rest.next()).flatten() else { break };
             let left = steps_max - steps;
             // A mark has no history either, but its last version counts until the floor has passed it.
             let for_last = if is_mark(&key) { horizon } else { horizon.of(&key) };
             let horizon = horizon.of(&key);
-            let Some(chain) = self.keys.get_mut(&key) else {
-                self.garbage.remove(due, key);
+            let Ok(place) = self.keys.look_up(&key) else {
                 steps += 1;
                 continue;
             };
+            let chain = self.keys.at_mut(place);
             let pruned = horizon.prune(chain, left);
             steps += pruned.len().max(1);
             count += pruned.len();
@@ -141,17 +160,17 @@ impl PartitionState {
                 && (pruned.is_empty() || pruned.len() < left)
                 && !self.reserved.contains(&key);
             let next = if spent { None } else { chain.garbage_since(&self.ends) };
-            self.forget(&key, &pruned);
+            self.forget_at(place, &key, &pruned);
             if spent {
                 steps += usize::from(steps < steps_max);
                 count += 1;
                 self.forget_key(&key);
             }
-            if next != Some(due) {
-                self.garbage.remove(due, key.clone());
-                next.into_iter().for_each(|since| self.garbage.add(since, &key));
+            if let Some(since) = next {
+                self.garbage.add(since, key);
             }
         }
+        rest.for_each(|(since, key)| self.garbage.add(since, key));
         count
     }
 
@@ -163,7 +182,7 @@ impl PartitionState {
 
     /// When the oldest garbage was superseded. It can be removed once the floor reaches that time. None if there is no garbage.
     pub fn garbage_since(&self) -> Option<Timestamp> {
-        self.garbage.due.first().map(|(since, _)| *since)
+        self.garbage.due.first_key_value().map(|(since, _)| *since)
     }
 
     pub(super) fn forget(&mut self, key: &[u8], pruned: &[Kept]) {

@@ -8,7 +8,7 @@
 //!
 //! Different bounds can have equal heads. Only then does the caller compare whole keys.
 
-use crate::key_map::head_of;
+use crate::key_map::{as_number, head_of};
 use crate::learned::LearnedIndex;
 use std::ops::Range;
 
@@ -21,8 +21,7 @@ pub(super) struct LeafBounds {
 
 /// The first bytes, padded with zeros, as a number with the same order.
 fn head(rest: &[u8]) -> u128 {
-    let (high, low) = head_of(rest);
-    u128::from(high) << 64 | u128::from(low)
+    as_number(head_of(rest))
 }
 
 impl LeafBounds {

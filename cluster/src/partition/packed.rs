@@ -46,40 +46,30 @@ impl Packed {
         Some(Self(bytes.into()))
     }
 
-    fn number(&self, place: usize) -> u64 {
-        u64::from_le_bytes(*self.0[place..].first_chunk().expect("there is a whole header"))
-    }
-
-    fn key_length(&self) -> u16 {
-        u16::from_le_bytes(*self.0[16..].first_chunk().expect("there is a whole header"))
-    }
-
-    fn has_end(&self) -> bool {
-        self.number(8) & HAS_END != 0
-    }
-
-    fn key_begins(&self) -> usize {
-        HEADER_BYTES + if self.has_end() { size_of::<Timestamp>() } else { 0 }
-    }
-
-    fn value_begins(&self) -> usize {
-        self.key_begins() + usize::from(self.key_length() & !HAS_VALUE)
-    }
-
     #[inline]
     pub(super) fn key(&self) -> &[u8] {
-        &self.0[self.key_begins()..self.value_begins()]
+        self.parts().0
     }
 
     #[inline]
     pub(super) fn version(&self) -> VersionView<'_> {
-        let has_value = self.key_length() & HAS_VALUE != 0;
-        VersionView {
-            timestamp: Timestamp(self.number(0)),
-            index: self.number(8) & !HAS_END,
-            value: has_value.then(|| Value::Packed(&self.0[self.value_begins()..])),
-            ends: self.has_end().then(|| Timestamp(self.number(HEADER_BYTES))),
+        self.parts().1
+    }
+
+    #[inline(always)]
+    #[allow(clippy::inline_always, reason = "most callers use few of the fields")]
+    fn parts(&self) -> (&[u8], VersionView<'_>) {
+        let (header, mut rest) = self.0.split_first_chunk::<HEADER_BYTES>().expect("there is a whole header");
+        let number =
+            |bytes: &[u8]| u64::from_le_bytes(*bytes.first_chunk().expect("there is a whole header"));
+        let (index, key_length) = (number(&header[8..]), u16::from_le_bytes([header[16], header[17]]));
+        let mut ends = None;
+        if index & HAS_END != 0 {
+            (ends, rest) = (Some(Timestamp(number(rest))), &rest[size_of::<Timestamp>()..]);
         }
+        let (key, value) = rest.split_at(usize::from(key_length & !HAS_VALUE));
+        let value = (key_length & HAS_VALUE != 0).then_some(Value::Packed(value));
+        (key, VersionView { timestamp: Timestamp(number(header)), index: index & !HAS_END, value, ends })
     }
 }
 
@@ -100,6 +90,7 @@ impl Kept {
         }
     }
 
+    #[inline]
     pub(super) fn view(&self) -> VersionView<'_> {
         match self {
             Self::Packed(packed) => packed.version(),

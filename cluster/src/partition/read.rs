@@ -52,11 +52,14 @@ impl PartitionState {
     /// Visits the values of gets, as they are stored. It gives up at one that is on disk, may have expired or is too old, and after
     /// [`VISITED_BYTES_MAX`].
     pub fn visit_values(&self, gets: &[KeyOp], visit: &mut dyn FnMut(Option<&[u8]>)) -> Option<()> {
+        let mut keyspaces = gets.chunk_by(|left, right| left.key().keyspace() == right.key().keyspace());
+        if keyspaces.any(|gets| self.is_dropped(gets[0].key())) {
+            return None;
+        }
         let mut bytes_left = VISITED_BYTES_MAX;
         let mut visit_one = |get: &KeyOp, found: Found| {
-            let KeyOp::Get { key, at } = get else { return None };
-            let time = Some(at.unwrap_or(Timestamp::MAX))
-                .filter(|time| *time >= self.gc_floor && !self.is_dropped(key))?;
+            let KeyOp::Get { at, .. } = get else { return None };
+            let time = Some(at.unwrap_or(Timestamp::MAX)).filter(|time| *time >= self.gc_floor)?;
             let version = self.visible(found, time).ok()?;
             if version.is_some_and(|version| version.is_stub() || at.is_none() && version.ends.is_some()) {
                 return None;

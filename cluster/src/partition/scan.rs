@@ -120,11 +120,7 @@ impl PartitionState {
             let mut batches = leaf.chains.chunks(batch_len);
             while let Some(batch) = if scan.is_reverse { batches.next_back() } else { batches.next() } {
                 // Each key is a cache miss. In a tight loop the processor overlaps them.
-                std::hint::black_box(
-                    batch
-                        .iter()
-                        .fold(0, |all, chain| all ^ chain.newest().timestamp.0 ^ u64::from(chain.key()[0])),
-                );
+                std::hint::black_box(batch.iter().fold(0, |all, chain| all ^ chain.prefetch()));
 
                 for nth in 0..batch.len() {
                     let chain = &batch[if scan.is_reverse { batch.len() - 1 - nth } else { nth }];

@@ -13,6 +13,7 @@ use crate::partition_map::PartitionMap;
 use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};
 use std::collections::BTreeMap;
+use std::convert::Infallible;
 use std::ops::Bound;
 
 /// Bytes of one answer to a new leader. Further pages follow.
@@ -77,7 +78,39 @@ pub struct ClaimPage {
     pub next: Option<ClaimCursor>,
 }
 
-type Modes = KeyMap<(LockMode, Grant)>;
+type ModesByKey = KeyMap<(LockMode, Grant)>;
+
+/// The grants that are recorded before they are sorted. Most transactions end with fewer, and then nothing has looked up a key.
+const UNSORTED_MAX: usize = 256;
+
+/// A transaction's locks in one partition.
+#[derive(Debug, Default)]
+struct Modes {
+    sorted: ModesByKey,
+    unsorted: Vec<(EncodedKey, (LockMode, Grant))>,
+}
+
+impl Modes {
+    fn is_empty(&self) -> bool {
+        self.sorted.is_empty() && self.unsorted.is_empty()
+    }
+
+    fn add(&mut self, key: &EncodedKey, held: (LockMode, Grant)) {
+        if self.unsorted.len() == UNSORTED_MAX {
+            self.by_key();
+        }
+        self.unsorted.push((key.clone(), held));
+    }
+
+    fn by_key(&mut self) -> &mut ModesByKey {
+        for (key, granted) in self.unsorted.drain(..) {
+            let Ok(held) = self.sorted.get_or_try_insert(&key, || Ok::<_, Infallible>(granted));
+            // The grant of a weaker mode does not confirm the stronger one.
+            *held = granted.max(*held);
+        }
+        &mut self.sorted
+    }
+}
 
 /// A transaction that has requested a lock.
 #[derive(Debug, Default)]
@@ -139,11 +172,7 @@ impl HeldLocks {
         let holder = self.holders.entry(txn).or_default();
         holder.has_grants = true;
         let modes = holder.partitions.entry(partition).or_default();
-        for key in keys {
-            let held = modes.get_or_try_insert(key, || Ok::<_, Error>((mode, grant)))?;
-            // The grant of a weaker mode does not confirm the stronger one.
-            *held = (mode, grant).max(*held);
-        }
+        keys.iter().for_each(|key| modes.add(key, (mode, grant)));
         Ok(())
     }
 
@@ -162,6 +191,7 @@ impl HeldLocks {
         // After a split, a key may still be listed under the retired partition.
         for modes in self.holders.get_mut(&txn).into_iter().flat_map(|holder| holder.partitions.values_mut())
         {
+            let modes = modes.by_key();
             for (key, to) in keys {
                 if let Some(((mode, grant), to)) = modes.remove(key).zip(*to) {
                     modes.insert(key.clone(), (mode.min(to), grant));
@@ -177,13 +207,13 @@ impl HeldLocks {
         for Holder { partitions, spans, .. } in self.holders.values_mut() {
             let retired: Vec<_> =
                 partitions.extract_if(.., |partition, _| map.is_retired(*partition)).collect();
-            for (partition, modes) in retired {
+            for (partition, mut modes) in retired {
                 self.terms.insert(partition, RETIRED);
-                for (key, (mode, grant)) in modes.into_entries() {
+                for (key, (mode, grant)) in std::mem::take(modes.by_key()).into_entries() {
                     let Some(successor) = map.partition_of(&key) else { continue };
                     // These grants keep their order, and precede all of the successor's.
                     let grant = Grant { term: 0, serial: grant.term << 40 | grant.serial, ..grant };
-                    let modes = partitions.entry(successor).or_default();
+                    let modes = partitions.entry(successor).or_default().by_key();
                     if !modes.contains_key(&key) {
                         modes.insert(key, (mode, grant));
                     }
@@ -247,7 +277,7 @@ impl HeldLocks {
     /// Sets a transaction's escalated locks, and forgets the key locks that they cover.
     pub fn set_spans(&mut self, txn: TxnId, spans: LockSpans) {
         let Some(holder) = self.holders.get_mut(&txn) else { return };
-        for modes in holder.partitions.values_mut() {
+        for modes in holder.partitions.values_mut().map(Modes::by_key) {
             for (key, held) in std::mem::take(modes).into_entries() {
                 if spans.mode_of(&key) < Some(held.0) {
                     modes.insert(key, held);
@@ -266,14 +296,15 @@ impl HeldLocks {
     }
 
     /// Refuses the grants of earlier terms from now on, and returns the transactions that have requested locks in the partition.
-    fn begin_report(&mut self, partition: PartitionId, term: u64) -> Vec<(TxnId, &Holder, &Modes)> {
+    fn begin_report(&mut self, partition: PartitionId, term: u64) -> Vec<(TxnId, &Holder, &ModesByKey)> {
         let newest = self.terms.entry(partition).or_default();
         *newest = term.max(*newest);
         for holder in self.holders.values_mut() {
-            holder.is_reported |= holder.partitions.contains_key(&partition);
+            holder.is_reported |= holder.partitions.get_mut(&partition).map(Modes::by_key).is_some();
         }
         let all = self.holders.iter();
-        all.filter_map(|(&txn, holder)| Some((txn, holder, holder.partitions.get(&partition)?))).collect()
+        all.filter_map(|(&txn, holder)| Some((txn, holder, &holder.partitions.get(&partition)?.sorted)))
+            .collect()
     }
 
     /// One page of the report to a partition's new leader. It omits the transactions whose first request preceded `revoked_before`.

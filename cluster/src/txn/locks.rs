@@ -88,22 +88,32 @@ impl Holders {
         self.0.iter().filter_map(blocks)
     }
 
-    /// Adds a holder or raises its mode. False if another holder conflicts.
-    fn admit(&mut self, txn: TxnId, mode: LockMode) -> bool {
+    /// Like [`Self::add`]. None if another holder conflicts.
+    fn admit(&mut self, txn: TxnId, mode: LockMode) -> Option<bool> {
         let is_free = self.blocking(txn, mode).next().is_none();
-        if is_free {
-            self.add(txn, mode);
-        }
-        is_free
+        is_free.then(|| self.add(txn, mode))
     }
 
-    fn add(&mut self, txn: TxnId, mode: LockMode) {
-        if let Some((_, held)) = self.0.iter_mut().find(|(holder, _)| *holder == txn) {
-            *held = mode.max(*held);
-        } else {
+    /// Adds a holder or raises its mode. Returns whether it is new.
+    fn add(&mut self, txn: TxnId, mode: LockMode) -> bool {
+        let Some((_, held)) = self.0.iter_mut().find(|(holder, _)| *holder == txn) else {
             self.0.push((txn, mode));
-        }
+            return true;
+        };
+        *held = mode.max(*held);
+        false
     }
+}
+
+/// The requests of one transaction.
+#[derive(Debug, Default)]
+struct Requests {
+    /// The time of the last one.
+    last_ms: u64,
+    /// The keys that it holds or waits for. It may list a key twice, or one that it has given up.
+    keys: Vec<EncodedKey>,
+    /// At most so many of them are needless.
+    given_up: usize,
 }
 
 /// The locks of one partition.
@@ -111,8 +121,7 @@ impl Holders {
 pub struct Locks {
     holders: KeyMap<Holders>,
     queues: BTreeMap<EncodedKey, Vec<Waiter>>,
-    /// By transaction, the time of its last request and the keys that it holds or waits for.
-    keys: BTreeMap<TxnId, (u64, KeyMap<()>)>,
+    requests: BTreeMap<TxnId, Requests>,
     spans: BTreeMap<TxnId, LockSpans>,
     waiting: usize,
     /// Waiters that have joined a queue so far.
@@ -135,8 +144,8 @@ impl Locks {
         until_ms: u64,
     ) -> Result<Vec<LockEvent>, Error> {
         for (holder, held) in self.spans_blocking(key, txn, mode) {
-            self.holders.get_or_default(key).add(holder, held);
-            self.keys.entry(holder).or_default().1.get_or_default(key);
+            let is_new = self.holders.get_or_default(key).add(holder, held);
+            self.remember(is_new.then_some(key), holder, 0);
         }
         if self.take_key(key, txn, mode, now_ms) {
             return Ok(vec![LockEvent::Granted { key: key.clone(), txn }]);
@@ -144,7 +153,9 @@ impl Locks {
         // The token keeps the tickets of different partitions apart.
         let tickets = Tickets { own: key.token().0.wrapping_add(self.joined), ahead: None };
         let waiter = Waiter { txn, mode, timeout_ms: Some(until_ms), until_ms, behind: Vec::new(), tickets };
-        if let Some(earlier) = self.queues.get_mut(key).into_iter().flatten().find(|other| other.txn == txn) {
+        let earlier = self.queues.get_mut(key).into_iter().flatten().find(|other| other.txn == txn);
+        let is_new = earlier.is_none() && !self.holders.get(key).is_some_and(|holders| holders.has(txn));
+        if let Some(earlier) = earlier {
             *earlier = Waiter { tickets: earlier.tickets, ..waiter };
         } else if self.waiting < LOCK_WAITERS_MAX {
             self.joined += 1;
@@ -155,7 +166,7 @@ impl Locks {
                 "{LOCK_WAITERS_MAX} transactions wait for locks in this partition, the limit"
             )));
         }
-        self.remember(key, txn, now_ms);
+        self.remember(is_new.then_some(key), txn, now_ms);
         Ok(self.serve(key))
     }
 
@@ -175,8 +186,8 @@ impl Locks {
 
     /// Adds a holder that [`by_precedence`](super::by_precedence) has returned.
     pub fn restore(&mut self, key: &EncodedKey, txn: TxnId, mode: LockMode, now_ms: u64) {
-        self.holders.get_or_default(key).add(txn, mode);
-        self.remember(key, txn, now_ms);
+        let is_new = self.holders.get_or_default(key).add(txn, mode);
+        self.remember(is_new.then_some(key), txn, now_ms);
     }
 
     /// Grants a lock although its [blockers](Self::blockers) still hold it, and ends the transaction's wait. Their commits must precede
@@ -204,8 +215,8 @@ impl Locks {
 
     /// Counts the queues of a transaction's keys as changed.
     pub fn touch_queues(&mut self, txn: TxnId) {
-        if let Some((_, keys)) = self.keys.get(&txn).filter(|_| !self.queues.is_empty()) {
-            self.changed_queues.extend(keys.keys().filter(|key| self.queues.contains_key(*key)).cloned());
+        if let Some(Requests { keys, .. }) = self.requests.get(&txn).filter(|_| !self.queues.is_empty()) {
+            self.changed_queues.extend(keys.iter().filter(|key| self.queues.contains_key(*key)).cloned());
         }
     }
 
@@ -236,12 +247,12 @@ impl Locks {
 
     /// Whether a transaction holds a lock or has asked for one.
     pub fn has(&self, txn: TxnId) -> bool {
-        self.keys.contains_key(&txn)
+        self.requests.contains_key(&txn)
     }
 
     /// Each transaction that holds or has requested a lock, with the time since its last request.
     pub fn silences_ms(&self, now_ms: u64) -> impl Iterator<Item = (TxnId, u64)> {
-        self.keys.iter().map(move |(&txn, (requested_ms, _))| (txn, now_ms.saturating_sub(*requested_ms)))
+        self.requests.iter().map(move |(&txn, requests)| (txn, now_ms.saturating_sub(requests.last_ms)))
     }
 
     fn mode_of(&self, key: &EncodedKey, txn: TxnId) -> Option<LockMode> {
@@ -250,15 +261,15 @@ impl Locks {
 
     /// Replaces a transaction's spans. Its key locks end where the new spans cover them, and where only the old ones did.
     pub fn set_spans(&mut self, txn: TxnId, spans: LockSpans, now_ms: u64) -> Vec<LockEvent> {
-        let (requested_ms, keys) = self.keys.entry(txn).or_default();
-        *requested_ms = now_ms;
+        let Requests { last_ms, keys, .. } = self.requests.entry(txn).or_default();
+        *last_ms = now_ms;
         let old = self.spans.entry(txn).or_default();
         if spans.revision <= old.revision {
             return Vec::new();
         }
 
         let (old, mut events) = (std::mem::take(old), Vec::new());
-        for key in keys.keys().cloned().collect::<Vec<_>>() {
+        for key in keys.clone() {
             let (covered, Some(held)) = (spans.mode_of(&key), self.mode_of(&key, txn)) else { continue };
             let is_undone = covered < old.mode_of(&key);
             if (is_undone || covered >= Some(held)) && !self.queues.contains_key(&key) {
@@ -272,24 +283,42 @@ impl Locks {
     }
 
     fn take_key(&mut self, key: &EncodedKey, txn: TxnId, mode: LockMode, now_ms: u64) -> bool {
-        let is_held = self.holders.get_or_default(key).admit(txn, mode)
+        let admitted = self.holders.get_or_default(key).admit(txn, mode);
+        let is_held = admitted.is_some()
             || self.granted_mode(key, txn) >= Some(mode)
                 && self.blockers(key, txn, mode).all(|other| self.span_mode(key, other).is_some());
         if is_held {
-            self.remember(key, txn, now_ms);
+            self.remember((admitted == Some(true)).then_some(key), txn, now_ms);
         }
         is_held
     }
 
-    fn remember(&mut self, key: &EncodedKey, txn: TxnId, now_ms: u64) {
-        let (requested_ms, keys) = self.keys.entry(txn).or_default();
-        *requested_ms = (*requested_ms).max(now_ms);
-        keys.get_or_default(key);
+    /// Records a request, and its key if the transaction has neither held it nor waited for it.
+    fn remember(&mut self, new: Option<&EncodedKey>, txn: TxnId, now_ms: u64) {
+        let Requests { last_ms, keys, .. } = self.requests.entry(txn).or_default();
+        *last_ms = (*last_ms).max(now_ms);
+        keys.extend(new.cloned());
     }
 
-    /// Whether any transaction waits for a key that this one holds or waits for.
+    /// Follows the end of a lock or a wait. Once half of a transaction's keys may be needless, it removes those.
+    fn forget_given_up(&mut self, txn: TxnId) {
+        let Some(Requests { keys, given_up, .. }) = self.requests.get_mut(&txn) else { return };
+        *given_up += 1;
+        if 2 * *given_up > keys.len() {
+            keys.sort_unstable();
+            keys.dedup();
+            keys.retain(|key| {
+                self.holders.get(key).is_some_and(|holders| holders.has(txn))
+                    || self.queues.get(key).into_iter().flatten().any(|waiter| waiter.txn == txn)
+            });
+            *given_up = 0;
+        }
+    }
+
+    /// Whether any transaction may wait for a key that this one holds or waits for.
     pub fn has_waiters(&self, txn: TxnId) -> bool {
-        self.keys.get(&txn).is_some_and(|(_, keys)| keys.keys().any(|key| self.queues.contains_key(key)))
+        let requests = self.requests.get(&txn).filter(|_| !self.queues.is_empty());
+        requests.is_some_and(|requests| requests.keys.iter().any(|key| self.queues.contains_key(key)))
     }
 
     /// Whether a transaction has a place in the queue of a key.
@@ -299,10 +328,10 @@ impl Locks {
 
     /// Releases all locks and queue positions of a transaction.
     pub fn release(&mut self, txn: TxnId) -> Vec<LockEvent> {
-        let (_, keys) = self.keys.remove(&txn).unwrap_or_default();
+        let Requests { keys, .. } = self.requests.remove(&txn).unwrap_or_default();
         self.spans.remove(&txn);
         let mut events = Vec::new();
-        for key in keys.keys() {
+        for key in &keys {
             if self.queues.contains_key(key) {
                 events.extend(self.lower(key, txn, None));
             } else if let Some(holders) = self.holders.get_mut(key) {
@@ -326,10 +355,7 @@ impl Locks {
         let Some(holders) = self.holders.get_mut(key) else { return Vec::new() };
         match (holders.0.iter_mut().find(|(holder, _)| *holder == txn), to) {
             (Some((_, held)), Some(to)) => *held = to.min(*held),
-            _ => {
-                holders.0.retain(|&mut (holder, _)| holder != txn);
-                self.keys.entry(txn).and_modify(|(_, keys)| _ = keys.remove(key));
-            }
+            _ => holders.0.retain(|&mut (holder, _)| holder != txn),
         }
         let is_free = holders.0.is_empty();
         if let Some(queue) = self.queues.get_mut(key) {
@@ -339,6 +365,7 @@ impl Locks {
         if is_free && events.is_empty() {
             self.holders.remove(key);
         }
+        self.forget_given_up(txn);
         events
     }
 
@@ -346,7 +373,7 @@ impl Locks {
     fn serve(&mut self, key: &EncodedKey) -> Vec<LockEvent> {
         let Some(queue) = self.queues.get_mut(key) else { return Vec::new() };
         let holders = self.holders.get_mut(key).expect("a key with waiters has an entry");
-        let granted = queue.extract_if(.., |waiter| holders.admit(waiter.txn, waiter.mode));
+        let granted = queue.extract_if(.., |waiter| holders.admit(waiter.txn, waiter.mode).is_some());
         let mut events: Vec<_> =
             granted.map(|Waiter { txn, .. }| LockEvent::Granted { key: key.clone(), txn }).collect();
         self.waiting -= events.len();

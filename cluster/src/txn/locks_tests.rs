@@ -187,3 +187,22 @@ fn waiter_is_notified_of_a_holder_that_overtook_it() {
     assert!(locks.take_free(&key(), txn(3), Share, 0));
     assert_eq!(locks.end_waits(1), [behind(2, &[1, 3], 0, None)]);
 }
+
+#[test]
+fn the_keys_that_a_transaction_has_given_up_are_forgotten() {
+    let key = |number: u32| EncodedKey::from_parts(KeyspaceId::DEFAULT, &number.to_be_bytes());
+    let mut locks = Locks::default();
+    assert!(locks.take_free(&key(0), txn(2), Exclusive, 0));
+    locks.acquire(&key(0), txn(1), Exclusive, 0, 100).expect("below the limit");
+    for number in 1..1000 {
+        assert!(locks.take_free(&key(number), txn(1), Share, 0));
+        assert!(locks.take_free(&key(number), txn(1), Exclusive, 0));
+        if number > 10 {
+            locks.lower(&key(number), txn(1), None);
+        }
+        assert!(locks.requests[&txn(1)].keys.len() <= 2 * 12);
+    }
+    assert_eq!(locks.held(), 11);
+    assert_eq!(locks.release(txn(1)), []);
+    assert_eq!((locks.held(), locks.is_waiting(txn(1))), (1, false));
+}

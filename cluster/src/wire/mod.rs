@@ -35,6 +35,7 @@ pub enum KeyOp {
 
 impl KeyOp {
     /// The key that it is about.
+    #[inline]
     pub fn key(&self) -> &EncodedKey {
         match self {
             Self::Get { key, .. } | Self::Exists { key } => key,
@@ -43,6 +44,7 @@ impl KeyOp {
     }
 
     /// Whether it changes anything.
+    #[inline]
     pub fn is_write(&self) -> bool {
         matches!(self, Self::Write(_))
     }

@@ -22,6 +22,8 @@ pub struct RowPatch {
     written: Vec<(usize, u32, Type, bool)>,
     /// By number: the old cell is left out.
     is_replaced: Vec<bool>,
+    /// It changes no column of an index or a foreign key.
+    pub keeps_keys: bool,
 }
 
 impl RowPatch {
@@ -48,8 +50,11 @@ impl RowPatch {
         written.sort_unstable_by_key(|(_, id, ..)| *id);
 
         let all = RowReader::new(table, &Vec::from_iter(0..=table.columns.len()))?;
-        let reader = all.without_cells(|place| is_read.get(place) == Some(&false));
-        Ok(Self { reader, is_read, written, is_replaced })
+        let reader = all.without(|place| is_read.get(place) == Some(&false));
+        let of_keys = table.foreign_keys.iter().flat_map(|key| key.columns.iter().copied());
+        let mut keyed = table.indexes.iter().flat_map(|index| index.needs()).chain(of_keys);
+        let keeps_keys = keyed.all(|id| table.place(id).is_some_and(|place| !is_changed[place]));
+        Ok(Self { reader, is_read, written, is_replaced, keeps_keys })
     }
 
     /// Whether it applies to a stored row. It does not if that has large values.

@@ -197,6 +197,9 @@ pub struct RowReader {
     /// The numbers of the columns whose large values a fragment does not load.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub unused: Vec<u32>,
+    /// The output columns that stay NULL.
+    #[serde(skip)]
+    skipped: usize,
 }
 
 impl RowReader {
@@ -226,7 +229,7 @@ impl RowReader {
         let in_key: Vec<Option<usize>> =
             table.rows.columns.iter().map(|part| read_from_key(part.column)).collect();
         let key = in_key.iter().any(Option::is_some).then(|| (table.parts(&table.rows), in_key));
-        Ok(Self { places: places.to_vec(), empty, columns, key, unused: Vec::new() })
+        Ok(Self { places: places.to_vec(), empty, columns, key, unused: Vec::new(), skipped: 0 })
     }
 
     /// A reader of an index's entries. None unless their keys hold the exact values of these columns.
@@ -243,6 +246,7 @@ impl RowReader {
             columns: Vec::new(),
             key: (!places.is_empty()).then_some((parts, in_key)),
             unused: Vec::new(),
+            skipped: 0,
         })
     }
 
@@ -273,30 +277,31 @@ impl RowReader {
         Ok(StoredRow::with_key(key, values))
     }
 
-    /// The same for bytes that the row must not keep. The caller [spends](spend) their size once it holds no lock, because that may block.
+    /// Appends a row's values, for bytes that these must not keep. The caller [spends](spend) their size once it holds no lock, because that may block.
     ///
     /// # Errors
     /// `XX001`.
     #[inline]
-    pub fn read_borrowed(&self, entry: Entry<'_>) -> Result<Row> {
-        let mut values = Row::with_capacity(self.empty.len());
-        self.decode_into(entry, &NO_MEMORY, &mut values)?;
-        Ok(values)
+    pub fn append_borrowed(&self, entry: Entry<'_>, values: &mut Row) -> Result<()> {
+        self.append(entry, &NO_MEMORY, values)
     }
 
-    /// The same, reusing the allocation of an existing row. `memory` contains the value, unless it is empty.
+    /// Reads a row into the allocation of an existing one. `memory` contains the value, unless it is empty.
     #[inline]
     pub fn read_into(&self, entry: Entry<'_>, memory: &Bytes, values: &mut Row) -> Result<()> {
         spend(entry.1.len())?;
-        self.decode_into(entry, memory, values)
+        values.clear();
+        self.append(entry, memory, values)
     }
 
-    fn decode_into(&self, (key, value): Entry<'_>, memory: &Bytes, values: &mut Row) -> Result<()> {
-        values.clear();
-        values.reserve_exact(self.empty.len());
+    fn append(&self, (key, value): Entry<'_>, memory: &Bytes, values: &mut Row) -> Result<()> {
+        let start = values.len();
+        if values.capacity() == 0 {
+            *values = Row::with_capacity(self.empty.len());
+        }
         values
             .extend(self.empty.iter().map(|empty| if empty.is_null() { Value::Null } else { empty.clone() }));
-        let mut cells = values.len();
+        let (values, mut cells) = (&mut values[start..], self.empty.len() - self.skipped);
         if let Some((parts, places)) = &self.key {
             let wanted = places.iter().rposition(Option::is_some).map_or(0, |last| last + 1);
             each_key_column(key, &parts[..wanted], |number, value| {
@@ -309,9 +314,21 @@ impl RowReader {
         decode_columns((value, memory), values, (&self.columns, cells))
     }
 
-    /// Leaves NULL at some output positions, instead of decoding their cells.
-    pub(crate) fn without_cells(mut self, is_skipped: impl Fn(usize) -> bool) -> Self {
-        self.columns.iter_mut().for_each(|column| _ = column.take_if(|(position, _)| is_skipped(*position)));
+    /// Does not decode the columns at some output positions.
+    #[must_use]
+    pub fn without(mut self, is_skipped: impl Fn(usize) -> bool) -> Self {
+        let cells = self
+            .columns
+            .iter_mut()
+            .filter_map(|column| column.take_if(|(position, _)| is_skipped(*position)));
+        self.skipped += cells.count();
+        if let Some((_, positions)) = &mut self.key {
+            self.skipped += positions
+                .iter_mut()
+                .filter_map(|position| position.take_if(|position| is_skipped(*position)))
+                .count();
+        }
+        self.key.take_if(|(_, positions)| positions.iter().all(Option::is_none));
         self
     }
 

@@ -95,6 +95,12 @@ impl Shared {
         self.is_verified(version, |verified| verified.epoch.covers(now))
     }
 
+    /// The node's copy, unless it has expired.
+    pub(crate) fn unexpired_catalog(&self) -> Option<Arc<Catalog>> {
+        let (now, copy) = (self.database.catalog_epoch(), self.copy());
+        copy.verified.as_ref()?.epoch.covers(now).then(|| copy.catalog.clone())
+    }
+
     /// Removes an announcement whose transaction has ended without a commit. That transaction held the lock on the version.
     async fn remove_announcement(&self) -> Result<()> {
         let mut store =

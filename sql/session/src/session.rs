@@ -1,5 +1,6 @@
 //! The state of a connection, and the catalog and environment that its statements run with.
 
+use crate::access::identity::Chosen;
 use crate::errors::{check_cancelled, without_transaction};
 use crate::forwarding::Forwarded;
 use crate::notices::Notices;
@@ -7,7 +8,7 @@ use crate::planning::statement_cache::StatementCache;
 use crate::routines::registry::declarations;
 use crate::routines::{Nesting, Routines, detached_session};
 use crate::schema::table_locks::Registration;
-use crate::settings::zone_of;
+use crate::settings::{Known, zone_of};
 use crate::statement::cursors::Cursors;
 use crate::temporary::Temporary;
 use crate::{Endpoints, Open, Prepared, Settings, Shared};
@@ -36,7 +37,7 @@ use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::parse::ast::Statement;
 use trandb_sql_types::parse::{Dialect, script_in};
 use trandb_sql_types::value::zone::OwnZone;
-use trandb_sql_types::value::{DateOrder, OutputStyle, Value, from_text};
+use trandb_sql_types::value::{Value, from_text};
 
 /// The transaction status of a session.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -123,6 +124,7 @@ pub struct Session {
     pub(crate) counts: Counts,
     /// The role of the running function, if it is not the session's.
     pub acting: Option<Arc<Authority>>,
+    pub(crate) chosen: Option<Chosen>,
     pub nesting: Nesting,
     pub routines: Routines,
     pub notices: Notices,
@@ -132,8 +134,8 @@ pub struct Session {
     pub(crate) has_new_settings: bool,
     /// The session's time zone, within which it has to be polled.
     pub zone: OwnZone,
-    /// The time zone, date order and output style that `zone` was last given.
-    zone_settings: (String, DateOrder, OutputStyle),
+    /// The settings that `zone` was last given.
+    zone_settings: Option<Arc<Known>>,
 }
 
 impl Session {
@@ -180,6 +182,7 @@ impl Session {
             is_cancelled: Arc::default(),
             counts: Default::default(),
             acting: None,
+            chosen: None,
             nesting: Default::default(),
             routines: Default::default(),
             notices: Default::default(),
@@ -191,13 +194,17 @@ impl Session {
     }
 
     /// Applies the time zone, date order and output style of the settings.
+    #[inline]
     pub fn apply_zone_settings(&mut self) {
         let known = self.settings.known();
-        let (zone, date_order, style) = &self.zone_settings;
-        let has_changed = known.zone != *zone || known.date_order != *date_order || known.style != *style;
-        if has_changed || self.zone.is_anticipated() {
+        if self.zone_settings.as_ref().is_some_and(|given| Arc::ptr_eq(given, known))
+            && !self.zone.is_anticipated()
+        {
+            return;
+        }
+        let given = self.zone_settings.replace(known.clone());
+        if given.is_none_or(|given| !given.has_formats_of(known)) || self.zone.is_anticipated() {
             self.zone.set(zone_of(&known.zone).unwrap_or_default(), known.date_order, known.style);
-            self.zone_settings = (known.zone.clone(), known.date_order, known.style);
         }
     }
 
@@ -330,8 +337,8 @@ impl Session {
             settings: self.settings.all().clone(),
             random: AtomicU64::new(seed),
             seeded: Some(self.seeded.clone()),
-            pending_settings: Mutex::default(),
-            notifications: Mutex::default(),
+            side_effects: OnceLock::new(),
+            is_replica: self.settings.known().is_replica,
             rows_made,
             frame: self.nesting.frame.clone(),
             calls: trandb_sql_expr::functions::environment::Calls::new(
@@ -359,7 +366,10 @@ impl Session {
 
     /// The catalog without its transaction's changes.
     pub async fn committed_catalog(&self, now: bool) -> Result<Arc<Catalog>> {
-        let catalog = self.catalog_view(self.shared.catalog(now).await?);
+        let catalog = self.catalog_view(match (!now).then(|| self.shared.unexpired_catalog()).flatten() {
+            Some(catalog) => catalog,
+            None => boxed(|| self.shared.catalog(now)).await?,
+        });
         self.require_own_database(&catalog)?;
         Ok(catalog)
     }

@@ -62,6 +62,11 @@ impl Temporary {
             .hint("Run DISCARD TEMP, or connect again."))
     }
 
+    /// Whether a catalog has exactly these objects.
+    pub(crate) fn are_all_in(&self, catalog: &Catalog) -> bool {
+        catalog.temporary == if self.objects.is_empty() { 0 } else { self.changes }
+    }
+
     /// Returns a catalog extended by these tables.
     pub(crate) fn with(&self, catalog: Arc<Catalog>) -> Arc<Catalog> {
         if self.objects.is_empty() {

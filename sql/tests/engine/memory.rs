@@ -190,7 +190,7 @@ impl Memory {
             limit: usize::MAX,
             read_mode: ReadMode::Snapshot,
         };
-        match self.keyspace_id(keyspace) {
+        match self.keyspace_id(&keyspace.into()) {
             Some(_) => Reader { memory: self.clone(), at }.stored_page(all).entries,
             None => Vec::new(),
         }
@@ -416,7 +416,7 @@ impl Transactions for Memory {
 }
 
 impl Keyspaces for Memory {
-    fn keyspace_id(&self, name: &str) -> Option<u32> {
+    fn keyspace_id(&self, name: &KeyspaceName) -> Option<u32> {
         self.cluster.keyspace_id(name).map(|id| id.0)
     }
 

@@ -14,6 +14,8 @@ import time
 from concurrent.futures import ThreadPoolExecutor
 from pathlib import Path
 
+from psycopg.errors import SerializationFailure
+
 from tests.lab import Cluster, eventually
 
 from .options import WAIT_SECONDS, argument_parser
@@ -181,6 +183,21 @@ def removal_fails_no_serializable_writer(cluster):
     assert nodes[2].execute("SELECT id FROM t WHERE a = -1").fetchall() == [(1,)]
 
 
+def truncate_discards_no_write_that_a_removed_index_hid(cluster):
+    nodes, query = create_table(cluster, "truncation"), "SELECT id FROM t WHERE a = -1"
+    query_until(nodes, query, "verifying", "kept")
+    with cluster.connect(1, "truncation") as client:
+        eventually("the index is used", lambda: "t_a_auto" in plan(client, query), WAIT_SECONDS)
+        client.execute(f"BEGIN; SELECT id FROM t WHERE id = 0; {query}")
+        nodes[0].execute("ALTER DATABASE truncation SET trandb.auto_index_budget = 0")
+        query_until(nodes, "SELECT", "dropped", "reverted")
+        nodes[0].execute("UPDATE t SET a = -1 WHERE id = 1")
+        with contextlib.suppress(SerializationFailure):
+            client.execute("TRUNCATE t")
+        client.execute("COMMIT")
+    assert nodes[2].execute(query).fetchall() == [(1,)]
+
+
 def entries_do_not_use_up_the_size_limit(program, limit=5000):
     """A new row takes two operations, and its entry would take a third."""
     count = limit // 2 - 100
@@ -215,7 +232,14 @@ def regression_is_reverted(program):
 
 
 def quick(program):
-    shared = [clients_do_not_notice, schema_changes_overtake_a_build, a_build_gets_the_rows_of_an_open_writer, removal_fails_no_serializable_writer, writes_build_nothing]
+    shared = [
+        clients_do_not_notice,
+        schema_changes_overtake_a_build,
+        a_build_gets_the_rows_of_an_open_writer,
+        removal_fails_no_serializable_writer,
+        truncate_discards_no_write_that_a_removed_index_hid,
+        writes_build_nothing,
+    ]
     separate = [regression_is_reverted, entries_do_not_use_up_the_size_limit]
     with Cluster(program) as cluster, ThreadPoolExecutor(len(shared + separate)) as pool:
         # It counts executions, and a concurrent schema change makes statements run again.

@@ -39,6 +39,15 @@ fn a_session_that_hoards_fails_alone() {
 
 #[test]
 #[ignore = "ci"]
+fn a_few_large_rows_are_streamed() {
+    let (_cluster, mut a, _) = start();
+    run(&mut a, "INSERT INTO t SELECT generate_series(1, 9)");
+    let rows = a.simple_query("SELECT repeat(id::text, 12000000) FROM t LIMIT 8").expect("fits row by row");
+    assert!(matches!(rows.last(), Some(postgres::SimpleQueryMessage::CommandComplete(8))));
+}
+
+#[test]
+#[ignore = "ci"]
 fn temporary_tables_and_held_cursors_exceed_the_memory_of_their_node() {
     let (_cluster, mut a, mut b) = start();
     let rows = "SELECT g, repeat(md5(g::text), 100) AS v FROM generate_series(1, 100000) g";

@@ -4,7 +4,8 @@ use crate::request::RequestContext;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::time::Duration;
-use trandb_api::txn::{BeginOptions, Transaction};
+use trandb_api::KeyspaceName;
+use trandb_api::txn::{BeginOptions, LocalKeys, Range, Transaction, VisitValue};
 use trandb_cluster::access::SignedIn;
 use trandb_cluster::ingest::SortedBatch;
 use trandb_cluster::txn::{TxnRequest, TxnResponse};
@@ -34,6 +35,11 @@ pub trait KeyValue {
     /// The keyspace of that name; none is `default`.
     fn keyspace(&self, name: Option<&str>) -> Result<KeyspaceId, Error>;
 
+    /// The same for a name that remembers its keyspace.
+    fn bound_keyspace(&self, name: &KeyspaceName) -> Option<KeyspaceId> {
+        self.keyspace(Some(name)).ok()
+    }
+
     /// Executes operations in any order, and returns the results in the order of `ops`.
     fn execute(&self, ops: Vec<KeyOp>, context: RequestContext) -> BoxFuture<'static, Vec<OpReply>>;
 
@@ -44,6 +50,33 @@ pub trait KeyValue {
         _at: Option<Timestamp>,
         _context: RequestContext,
     ) -> Option<Option<Versioned>> {
+        None
+    }
+
+    /// A new timestamp, if this node can issue one at once.
+    fn timestamp_now(&self) -> Option<Timestamp> {
+        None
+    }
+
+    /// For SQL: visits the values of keys in this node's replica, if nothing makes that wait. The visits count only if it succeeds.
+    fn read_local(
+        &self,
+        _keys: (&KeyspaceName, LocalKeys<'_, '_>),
+        _at: Option<Timestamp>,
+        _context: &RequestContext,
+        _visit: VisitValue<'_>,
+    ) -> Option<()> {
+        None
+    }
+
+    /// The same for the first page of a range, or its last one.
+    fn scan_local(
+        &self,
+        _range: &Range,
+        _is_reverse: bool,
+        _at: Timestamp,
+        _context: &RequestContext,
+    ) -> Option<PackedEntries> {
         None
     }
 

@@ -4,6 +4,7 @@ use crate::forwarding::{ForwardedStatement, Leader};
 use crate::request::RequestContext;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
+use trandb_api::KeyspaceName;
 use trandb_cluster::access::SignedIn;
 use trandb_cluster::activity::{Activity, SessionRequest};
 use trandb_cluster::wire::ScanRequest;
@@ -28,7 +29,7 @@ pub trait RemoteSql {
     }
 
     /// The number of partitions that can hold keys of a keyspace.
-    fn partition_count(&self, _keyspace: &str) -> usize {
+    fn partition_count(&self, _keyspace: &KeyspaceName) -> usize {
         1
     }
 

@@ -156,11 +156,13 @@ impl Keys {
     }
 
     fn leaves_in(&self, start: &[u8], end: &[u8]) -> Range<usize> {
-        self.leaves_between(self.place(start), self.place(end), end)
+        self.leaves_from(self.leaf_of(start), end).0
     }
 
-    fn leaves_between(&self, first: Place, last: Place, end: &[u8]) -> Range<usize> {
-        first.leaf..last.leaf + usize::from(*self.leaves[last.leaf].from < *end)
+    /// The leaves up to a key, and the one in which that belongs.
+    fn leaves_from(&self, first: usize, end: &[u8]) -> (Range<usize>, usize) {
+        let last = self.leaf_near(first, end);
+        (first..last + usize::from(*self.leaves[last].from < *end), last)
     }
 
     /// The leaves of a range, which must not be empty.
@@ -170,12 +172,13 @@ impl Keys {
         end: &'b [u8],
     ) -> impl DoubleEndedIterator<Item = LeafPart<'a, 'b>> {
         let first = self.place(start);
-        let last = self.place_from(first, end);
-        self.leaves_between(first, last, end).map(move |number| {
+        let (leaves, last) = self.leaves_from(first.leaf, end);
+        leaves.map(move |number| {
             let Leaf { from, chains, coverage, used, .. } = &*self.leaves[number];
             let (start, low) = if number == first.leaf { (start, first.nth) } else { (&**from, 0) };
-            let (end, high) = match number == last.leaf {
-                true => (end, last.nth),
+            let (end, high) = match number == last {
+                // A scan with a limit may end before it needs this search.
+                true => (end, self.place_from(first, end).nth),
                 false => (&*self.leaves[number + 1].from, chains.len()),
             };
             LeafPart { start, end, chains: &chains[low..high], coverage: *coverage, used }

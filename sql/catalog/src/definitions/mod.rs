@@ -201,6 +201,7 @@ impl Catalog {
     }
 
     /// The versions that a cached plan depends on. The plan of a historical read also depends on the present catalog, and serves no other read.
+    #[inline]
     pub fn stamp(&self) -> (i64, u64, Option<i64>, bool) {
         let present = self.present.as_ref().map(|present| present.version);
         (self.version, self.temporary, present, self.in_force.is_some())

@@ -90,18 +90,25 @@ impl EntryReader {
     }
 
     pub fn read(&self, (entry, value): &(Bytes, Bytes), key: Bytes) -> Result<StoredRow> {
-        self.values((entry, value), value, &key).map(|values| StoredRow::with_key(key, values))
+        let mut values = Row::new();
+        self.append((entry, value), value, &key, &mut values)?;
+        Ok(StoredRow::with_key(key, values))
     }
 
-    /// The same for bytes that the row must not keep.
-    pub fn read_borrowed(&self, entry: Entry<'_>, key: &[u8]) -> Result<Row> {
-        self.values(entry, &NO_MEMORY, key)
+    /// Appends a row's values, for bytes that these must not keep.
+    pub fn append_borrowed(&self, entry: Entry<'_>, key: &[u8], values: &mut Row) -> Result<()> {
+        self.append(entry, &NO_MEMORY, key, values)
     }
 
-    fn values(&self, (entry, value): Entry<'_>, memory: &Bytes, key: &[u8]) -> Result<Row> {
+    fn append(&self, (entry, value): Entry<'_>, memory: &Bytes, key: &[u8], values: &mut Row) -> Result<()> {
         spend(entry.len())?;
-        let mut values = vec![Value::Null; self.width];
-        decode_columns((value, memory), &mut values, (&self.included, self.width))?;
+        let start = values.len();
+        if values.capacity() == 0 {
+            *values = Row::with_capacity(self.width);
+        }
+        values.resize(start + self.width, Value::Null);
+        let values = &mut values[start..];
+        decode_columns((value, memory), values, (&self.included, self.width))?;
         for (bytes, (parts, positions)) in [entry, key].into_iter().zip(&self.keys) {
             if !parts.is_empty() {
                 each_key_column(bytes, parts, |number, value| {
@@ -111,7 +118,7 @@ impl EntryReader {
                 })?;
             }
         }
-        Ok(values)
+        Ok(())
     }
 }
 

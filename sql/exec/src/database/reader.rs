@@ -4,7 +4,8 @@ use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::sync::Arc;
 use trandb_api::Timestamp;
-use trandb_sql_catalog::store::{Page, Range, TokenPrefix, Values};
+use trandb_api::txn::{LocalKeys, VisitValue};
+use trandb_sql_catalog::store::{KeyspaceName, PackedEntries, Page, Range, TokenPrefix, Values};
 use trandb_sql_expr::pushdown::{Fragment, FragmentResults};
 use trandb_sql_types::error::Result;
 
@@ -25,6 +26,19 @@ pub trait SnapshotReader: Send + Sync {
     fn limit_to(&mut self, _prefixes: Vec<TokenPrefix>) {}
     /// Its timestamp, which is taken now if it has none.
     fn snapshot(&mut self) -> BoxFuture<'_, Result<Timestamp>>;
+    /// [`Self::get_all`] without a future or a copy, if this node has the keys at once. The visits count only if it succeeds.
+    fn read_local(
+        &mut self,
+        _keyspace: &KeyspaceName,
+        _keys: LocalKeys<'_, '_>,
+        _visit: VisitValue<'_>,
+    ) -> Option<()> {
+        None
+    }
+    /// The same for [`Self::scan`] of a range that has its [stored end](trandb_sql_catalog::store::stored_end).
+    fn scan_local(&mut self, _range: &Range, _is_reverse: bool) -> Option<PackedEntries> {
+        None
+    }
     /// A key's value.
     fn get<'a>(&'a mut self, keyspace: &'a str, key: &'a Bytes) -> BoxFuture<'a, Result<Option<Bytes>>>;
     /// The values of several keys.

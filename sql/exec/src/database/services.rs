@@ -9,6 +9,7 @@ use futures_util::future::BoxFuture;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::time::Duration;
+use trandb_api::KeyspaceName;
 use trandb_api::txn::{BeginOptions, Transaction};
 use trandb_api::{NodeId, Timestamp, TxnId};
 use trandb_memory::{Account, Owner};
@@ -117,7 +118,7 @@ pub trait Transactions: Send + Sync {
         false
     }
     /// The number of partitions that can hold keys of a keyspace.
-    fn partition_count(&self, _keyspace: &str) -> usize {
+    fn partition_count(&self, _keyspace: &KeyspaceName) -> usize {
         1
     }
     /// Finds the keys of `keyspace` that are in the partition of another key. None if all of its keys are, or none.
@@ -174,7 +175,7 @@ pub type BatchInFlight = Pin<Box<dyn Future<Output = Result<bool>> + Send + Sync
 /// The keyspaces of tables and indexes.
 pub trait Keyspaces: Send + Sync {
     /// The ID of an existing keyspace.
-    fn keyspace_id(&self, _name: &str) -> Option<u32> {
+    fn keyspace_id(&self, _name: &KeyspaceName) -> Option<u32> {
         None
     }
     /// Creates the catalog's keyspace, unless it exists.

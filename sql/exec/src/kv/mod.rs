@@ -2,6 +2,7 @@
 
 pub mod catalog;
 pub mod catalog_log;
+mod flat_rows;
 pub mod jobs;
 pub mod large;
 pub mod rows;
@@ -9,6 +10,7 @@ pub mod subscriptions;
 mod transaction;
 
 pub use crate::database::*;
+pub(crate) use flat_rows::FlatRows;
 pub use transaction::{
     CursorView, Definitions, Key, SessionLink, SessionResources, SqlTransaction, TemporaryRows, replaced,
 };

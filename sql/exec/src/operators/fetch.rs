@@ -2,16 +2,15 @@
 
 use super::gather::Each;
 use super::keys::{Keys, keys_of};
-use super::local_rows::read_rows;
+use super::local_rows::{FlatRows, Source, read_key};
 use super::scan::ScanState;
 use super::{Exec, NO_OUTER, Outer, place_of};
 use crate::kv::large::load;
 use bytes::Bytes;
 use std::collections::BTreeMap;
-use std::iter::once;
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Index, Table};
-use trandb_sql_catalog::encoding::{KeyBuilder, has_pointers, wanted_pointers, without_values};
+use trandb_sql_catalog::encoding::{has_pointers, wanted_pointers, without_values};
 use trandb_sql_catalog::index::{EntryReader, PointReader, RowKeys};
 use trandb_sql_catalog::store::{Range, ReadMode};
 use trandb_sql_catalog::stored::{StoredRow, entry_key, must_be_unique, read_row};
@@ -98,6 +97,26 @@ pub(super) async fn load_and_decode(
     )
 }
 
+/// Adds the row with the primary key that [`read_key`] has built and could not read.
+pub(super) async fn fetch_built_key(
+    (scan, reader): Source<'_>,
+    rows: &mut FlatRows,
+    exec: &mut Exec<'_>,
+) -> Result<()> {
+    exec.count_scans(&scan.table, &scan.access, 1);
+    let key = std::mem::take(&mut exec.store.spare_key).finish();
+    let Some(value) = exec.store.get(&scan.table.rows.keyspace, &key, ReadMode::Snapshot).await? else {
+        return Ok(());
+    };
+    if !has_pointers(&value) {
+        return rows.append(|row| reader.append_borrowed((&key, &value), row));
+    }
+    let loaded =
+        Box::pin(load_and_decode(scan, vec![key], vec![Some(value)], ReadMode::Snapshot, exec)).await?;
+    rows.extend(loaded.into_iter().flatten().map(|row| row.values));
+    Ok(())
+}
+
 /// The row of each entry of an access path's index. The caller applies the scan's filter.
 pub(super) async fn rows_of(
     scan: &Scan,
@@ -161,16 +180,16 @@ pub(super) async fn look_up_all<'p>(
     exec: &mut Exec<'_>,
 ) -> Result<Vec<Matches<'p>>> {
     let (index, read_mode) = (access.index_of(&scan.table), ReadMode::Snapshot);
+    if let [left] = lefts
+        && let Some(matches) = match_local((scan, access), left, outer, exec).await?
+    {
+        return Ok(vec![matches]);
+    }
     let at_once = if access.is_whole_key(&scan.table) { KEYS_PER_REQUEST } else { RANGES_PER_REQUEST };
     let (mut wanted, mut numbers): (Vec<Vec<usize>>, BTreeMap<Keys, usize>) = Default::default();
     for left in lefts.iter().take(at_once) {
         exec.count_scans(&scan.table, access, 1);
         let keys = keys_of(&scan.table, access, left, outer, exec).await?;
-        if let ([_], [Keys::One(key)], None) = (lefts, &keys[..], access.index)
-            && let Some(matches) = match_local(scan, key, outer, exec).await?
-        {
-            return Ok(vec![matches]);
-        }
         if keys.len() + numbers.len() > at_once {
             if wanted.is_empty() {
                 let rest = ScanState::of_keys(scan, access, keys, outer.clone());
@@ -233,15 +252,17 @@ pub(super) async fn look_up_all<'p>(
     Ok(wanted.into_iter().map(matches).collect())
 }
 
-/// The match of the only left row, if this node has the row with its key at once.
+/// The match of the only left row, if that names a primary key and this node has its row at once.
 async fn match_local<'p>(
-    scan: &Scan,
-    key: &[u8],
+    (scan, access): (&Scan, &Access),
+    left: &[Value],
     outer: &Outer,
     exec: &mut Exec<'_>,
 ) -> Result<Option<Matches<'p>>> {
-    let mut rows = Vec::new();
-    if read_rows(scan, once(key), exec, |row| rows = vec![row])?.is_none() {
+    let is_by_key = access.index.is_none() && scan.access.index.is_none() && access.is_one_key(&scan.table);
+    let Some(reader) = scan.row_reader().filter(|_| is_by_key) else { return Ok(None) };
+    let mut rows = Vec::with_capacity(1);
+    if read_key((scan, reader), (access, left), outer, &mut rows, exec)?.is_none() {
         return Ok(None);
     }
     if let (Some(filter), [row]) = (&scan.filter, &rows[..])
@@ -251,31 +272,6 @@ async fn match_local<'p>(
         exec.note(place_of(scan), |scan| scan.left_out += 1);
     }
     Ok(Some(Matches { rows, rest: None }))
-}
-
-/// The key of the only row that a scan [asks for](Scan::reads_one_key). None if a part of it is NULL.
-pub async fn key_of(scan: &Scan, outer: &Outer, exec: &mut Exec<'_>) -> Result<Option<Bytes>> {
-    let mut key = KeyBuilder::default();
-    Ok(build_key_of(scan, outer, &mut key, exec).await?.then(|| key.finish()))
-}
-
-/// The same in an existing allocation.
-pub(super) async fn build_key_of(
-    scan: &Scan,
-    outer: &Outer,
-    key: &mut KeyBuilder,
-    exec: &mut Exec<'_>,
-) -> Result<bool> {
-    debug_assert!(scan.facts().reads_one_key);
-    key.clear();
-    for (values, part) in scan.access.prefix.iter().zip(&scan.facts().parts) {
-        let value = exec.compute(&values.exprs()[0], &[], outer).await?;
-        if value.is_null() {
-            return Ok(false);
-        }
-        key.push(&value, *part);
-    }
-    Ok(true)
 }
 
 /// The row that has these values in a unique index, if there is one. Of its large values, only those of key columns are loaded.

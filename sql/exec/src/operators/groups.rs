@@ -39,6 +39,17 @@ pub(super) fn keeps_all(kind: AggregateKind) -> bool {
     matches!(kind, Collect | Join | JsonArray | JsonObject)
 }
 
+/// For an aggregate that accumulates all rows in constant memory: the column that is its argument, or none for `count(*)`.
+#[inline]
+pub(super) fn plain_argument(aggregate: &Aggregate) -> Option<Option<usize>> {
+    match &aggregate.args[..] {
+        _ if aggregate.filter.is_some() || waits(aggregate) || keeps_all(aggregate.kind) => None,
+        [] if aggregate.kind == AggregateKind::CountRows => Some(None),
+        [arg] => arg.as_column().map(Some),
+        _ => None,
+    }
+}
+
 /// The expressions that an aggregate evaluates for each row.
 struct Input<'p> {
     /// Set if it only accumulates the values of this column.
@@ -50,9 +61,8 @@ struct Input<'p> {
 
 impl<'p> Input<'p> {
     fn new(aggregate: &'p Aggregate) -> Self {
-        let is_plain = aggregate.filter.is_none() && !waits(aggregate) && !keeps_all(aggregate.kind);
         Self {
-            column: if let ([arg], true) = (&aggregate.args[..], is_plain) { arg.as_column() } else { None },
+            column: plain_argument(aggregate).flatten(),
             filter: Each::new(aggregate.filter.as_deref()),
             args: Each::new(&aggregate.args),
             order: Each::of_keys(&aggregate.order),

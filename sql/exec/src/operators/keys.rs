@@ -28,7 +28,7 @@ pub(super) enum Keys {
 }
 
 /// The values of a bound, and whether they are included.
-type End = Option<(Vec<Value>, bool)>;
+type End = Option<(SmallVec<[Value; 1]>, bool)>;
 
 /// The keys of an access path, without the paths that it is combined with. They are sorted and disjoint.
 pub(super) async fn keys_of(
@@ -95,6 +95,26 @@ pub(super) async fn keys_with_parts(
     Ok(keys)
 }
 
+/// Builds the key of an access path that [has one](Access::is_one_key) in an existing allocation. False if a part is NULL.
+#[inline]
+pub(super) fn build_key(
+    (access, parts): (&Access, &[Part]),
+    row: &[Value],
+    outer: &Outer,
+    key: &mut KeyBuilder,
+    exec: &Exec<'_>,
+) -> Result<bool> {
+    key.clear();
+    for (values, part) in access.prefix.iter().zip(parts) {
+        let value = exec.value(&values.exprs()[0], row, outer)?;
+        if value.is_null() {
+            return Ok(false);
+        }
+        key.push(&value, *part);
+    }
+    Ok(true)
+}
+
 /// Divides a short range of an integer first column by its values, if these are in fewer partitions than the range is.
 pub(super) fn keys_by_token(scan: &Scan, outer: &Outer, exec: &Exec<'_>) -> Option<Vec<Keys>> {
     let (table, access) = (&*scan.table, &scan.access);
@@ -102,7 +122,7 @@ pub(super) fn keys_by_token(scan: &Scan, outer: &Outer, exec: &Exec<'_>) -> Opti
         access.lower.as_ref().zip(access.upper.as_ref()).filter(|_| access.prefix.is_empty())?;
     let index = access.index_of(table);
     let partitions = exec.database.partition_count(&index.keyspace);
-    let (part, is_point) = (table.part(index.columns.first()?), index.is_unique && index.columns.len() == 1);
+    let (part, is_point) = (*scan.facts().parts.first()?, index.is_unique && index.columns.len() == 1);
     // Ordered ranges would be read one after the other.
     if partitions < 2
         || !part.ty.is_integer()
@@ -175,7 +195,7 @@ pub(super) async fn end_of(
     outer: &Outer,
     exec: &mut Exec<'_>,
 ) -> Result<End> {
-    let mut values = Vec::with_capacity(bound.exprs.len());
+    let mut values = SmallVec::new();
     for expr in &bound.exprs {
         match exec.compute(expr, row, outer).await? {
             // A row comparison may be decided by the columns before.
@@ -185,7 +205,7 @@ pub(super) async fn end_of(
                     && matches!(column, Type::Date | Type::Timestamp)
                     && expr.ty != column =>
             {
-                return Ok(Some((vec![local_bound(time, expr.ty, column, is_upper)], true)));
+                return Ok(Some((smallvec![local_bound(time, expr.ty, column, is_upper)], true)));
             }
             value => values.push(value),
         }

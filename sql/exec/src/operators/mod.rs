@@ -36,7 +36,7 @@ mod recursive;
 mod running_fragment;
 mod scan;
 mod sets;
-mod single_row;
+mod short_query;
 mod sort;
 mod sort_prefix;
 mod spatial;
@@ -48,14 +48,13 @@ mod traverse;
 mod volatile_cte;
 mod window;
 
-pub use fetch::key_of;
 pub(crate) use fetch::{find_unique, rows_with};
 
 pub use measured::{Measured, place_of, place_of_node};
 pub use memory::{out_of_memory, spill_bytes};
 pub use nested::{Host, Invocation, TriggerCall};
 pub use operator::Operator;
-pub use single_row::SingleRowQuery;
+pub use short_query::ShortQuery;
 pub use suspended::{PlanOwner, SuspendedQuery};
 
 use crate::kv::{Database, Scratch};
@@ -68,6 +67,7 @@ use spill::{RowCollector, Shared};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock};
+use trandb_api::Immediate;
 use trandb_memory::{Charge, Kind as MemoryKind};
 use trandb_sql_expr::eval::{Context, Slot, eval, eval_integers};
 use trandb_sql_expr::functions::Environment;
@@ -143,6 +143,7 @@ pub struct Exec<'a> {
 
 impl<'a> Exec<'a> {
     /// Creates the context of a statement.
+    #[inline]
     #[allow(clippy::too_many_arguments, reason = "the arguments have different owners")]
     pub fn new(
         host: &'a mut dyn Host,
@@ -206,6 +207,7 @@ impl<'a> Exec<'a> {
         Ok(())
     }
 
+    #[inline]
     fn is_turn_over(&self) -> bool {
         self.worked > ROWS_PER_BATCH || !self.turn.is_left()
     }
@@ -214,19 +216,24 @@ impl<'a> Exec<'a> {
     ///
     /// # Errors
     /// `57014`.
-    async fn pause(&mut self, rows: usize) -> Result<()> {
+    #[inline]
+    fn pause(&mut self, rows: usize) -> Immediate<'_, Result<()>> {
         self.worked += rows + 1;
-        if self.is_turn_over() {
-            (self.worked, self.turn) = (0, Allowance::of(TURN));
-            yield_now().await;
+        if !self.is_turn_over() {
+            return Immediate::ready(self.check());
         }
-        self.check()
+        (self.worked, self.turn) = (0, Allowance::of(TURN));
+        Immediate::waiting(|| async move {
+            yield_now().await;
+            self.check()
+        })
     }
 
     /// Fails if the statement was cancelled.
     ///
     /// # Errors
     /// `57014`.
+    #[inline]
     pub fn check(&self) -> Result<()> {
         match self.is_cancelled.load(Ordering::Relaxed) {
             true => Err(SqlError::canceled()),

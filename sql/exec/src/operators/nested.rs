@@ -185,11 +185,6 @@ impl Exec<'_> {
         })
     }
 
-    /// Gives a plan a transition table.
-    pub fn share_rows(&mut self, id: usize, rows: Arc<dyn TransitionRows>) {
-        self.named.insert(id, super::Shared::Transition(rows));
-    }
-
     /// Returns the trigger function's row, unless that is NULL.
     pub(crate) async fn call_trigger(&mut self, call: &TriggerCall<'_>) -> Result<Option<Arc<[Value]>>> {
         Ok(match self.invoke(Invocation::Trigger(call)).await? {

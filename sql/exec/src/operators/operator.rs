@@ -509,10 +509,11 @@ impl<'p> Operator<'p> {
                 return Ok(State::VolatileCte(CteReader::new(*id)));
             }
             Plan::Named { id, .. } => {
+                let transition = exec.environment.frame.transitions.as_ref().and_then(|all| all.rows_of(*id));
                 return match exec.named.get(id).cloned() {
                     Some(Shared::Here(rows)) => Ok(State::Shared(rows, 0)),
                     Some(Shared::Disk(rows)) => Ok(State::Spilled(rows)),
-                    Some(Shared::Transition(rows)) => Ok(State::Transition(rows, 0)),
+                    None if let Some(rows) = transition => Ok(State::Transition(rows, 0)),
                     None => Err(SqlError::internal("a CTE was not executed")),
                 };
             }

@@ -351,6 +351,12 @@ fn groups(grouping: &Grouping, exec: &Exec<'_>) -> Option<Groups> {
     if grouping.sets.is_some() { None } else { Some((all_portable(&grouping.groups, exec)?, aggregates)) }
 }
 
+/// Whether the partitions should aggregate the rows of a scan.
+pub(super) fn is_pushed_down(scan: &Scan, outer: &Outer, exec: &Exec<'_>) -> bool {
+    is_long(scan)
+        && keys_in_range(&scan.table, &scan.access, outer, exec).is_none_or(|keys| keys > SHORT_RANGE_KEYS)
+}
+
 /// Starts a fragment that returns partial groups. Otherwise `input` can still be run.
 pub(super) async fn send_groups<'p>(
     grouping: &Grouping,
@@ -358,10 +364,7 @@ pub(super) async fn send_groups<'p>(
     outer: &Outer,
     exec: &mut Exec<'_>,
 ) -> Result<Option<RunningFragment<'p>>> {
-    let is_short = |scan: &Scan| {
-        keys_in_range(&scan.table, &scan.access, outer, exec).is_some_and(|keys| keys <= SHORT_RANGE_KEYS)
-    };
-    let scan = driving_scan(&grouping.input).filter(|scan| !is_short(scan));
+    let scan = driving_scan(&grouping.input).filter(|scan| is_pushed_down(scan, outer, exec));
     let Some(groups) = scan.and_then(|_| groups(grouping, exec)) else {
         return Ok(None);
     };

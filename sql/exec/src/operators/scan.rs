@@ -3,22 +3,22 @@
 use super::fetch::{Entries, KEYS_PER_REQUEST, RANGES_PER_REQUEST, get, rows_of};
 use super::gather::Each;
 use super::keys::{Keys, keys_by_token, keys_in_range, keys_of, keys_with_parts};
-use super::local_rows::{read_rows, rows_of_entries};
+use super::local_rows::{FlatRows, RowSink, read_key, rows_of_page};
 use super::postings::Postings;
 use super::pushdown::{Pipeline, portable};
 use super::running_fragment::RunningFragment;
 use super::spatial::{NearestScan, WindowScan};
-use super::{Exec, Outer, place_of};
+use super::{Exec, NO_OUTER, Outer, place_of};
 use crate::operators::pushdown::is_long;
 use bytes::Bytes;
+use std::borrow::Cow;
 use std::collections::{BTreeSet, VecDeque};
 use std::iter::once;
 use trandb_api::boxed;
 use trandb_sql_catalog::index::RowKeys;
 use trandb_sql_catalog::large::limit_values;
-use trandb_sql_catalog::store::PackedEntries;
 use trandb_sql_catalog::store::{Range, ReadMode};
-use trandb_sql_catalog::stored::StoredRow;
+use trandb_sql_catalog::stored::{RowReader, StoredRow};
 use trandb_sql_expr::plan::{Access, Direction, Expr, KeyValues, Scan};
 use trandb_sql_expr::pushdown::{RuntimeFilter, Step};
 use trandb_sql_types::error::Result;
@@ -51,7 +51,7 @@ enum Search {
 /// A running scan.
 pub(crate) struct ScanState<'p> {
     scan: &'p Scan,
-    outer: Outer,
+    outer: Cow<'p, Outer>,
     has_begun: bool,
     /// The rows within the keys of the scan's own access path need no filter.
     is_filter_implied: bool,
@@ -66,22 +66,33 @@ pub(crate) struct ScanState<'p> {
     page_size: usize,
     pages: usize,
     /// The scan's filter with its constant parts evaluated, once there are many rows.
-    filter: Option<Expr>,
+    filter: Option<Box<Expr>>,
     pub(super) read_mode: ReadMode,
     /// Of a union: the keys of the rows returned so far.
     returned: Option<BTreeSet<Bytes>>,
     /// Of an intersection: the row keys of each other path.
     required: Vec<BTreeSet<Bytes>>,
     /// The rest of the scan, once it is pushed down.
-    sent: Option<RunningFragment<'p>>,
+    sent: Option<Box<RunningFragment<'p>>>,
     /// Runtime filters of joins above, by column. They apply to the part that is pushed down.
     runtime_filters: Vec<(usize, RuntimeFilter)>,
     /// The condition of a filter above, with the results of its subqueries. It applies to that part too.
-    late_filter: Option<Expr>,
+    late_filter: Option<Box<Expr>>,
 }
 
 impl<'p> ScanState<'p> {
     pub(super) fn new(scan: &'p Scan, outer: Outer) -> Self {
+        Self::within(scan, Cow::Owned(outer))
+    }
+
+    /// A scan without an enclosing query.
+    #[inline]
+    pub(super) fn of_query(scan: &'p Scan) -> Self {
+        Self::within(scan, Cow::Borrowed(&NO_OUTER))
+    }
+
+    #[inline]
+    fn within(scan: &'p Scan, outer: Cow<'p, Outer>) -> Self {
         Self {
             scan,
             outer,
@@ -127,7 +138,7 @@ impl<'p> ScanState<'p> {
     /// Offers the condition of a filter above. Once its subqueries have run, it can be pushed down with the rest of a long scan.
     pub(super) fn add_late_filter(&mut self, condition: &Expr, exec: &Exec<'_>) {
         if self.pages == LOCAL_PAGES && is_long(self.scan) {
-            self.late_filter = portable(condition, exec);
+            self.late_filter = portable(condition, exec).map(Box::new);
         }
     }
 
@@ -212,7 +223,7 @@ impl<'p> ScanState<'p> {
         let mut path = Self {
             read_mode: self.read_mode,
             page_size: PAGE_MAX,
-            ..Self::of_keys(self.scan, access, keys, self.outer.clone())
+            ..Self::of_keys(self.scan, access, keys, Outer::clone(&self.outer))
         };
         let (row_keys, mut found) = (RowKeys::new(table, access.index_of(table)), BTreeSet::new());
         while let Some((_, entries)) = path.next_entries(exec).await? {
@@ -315,65 +326,66 @@ impl<'p> ScanState<'p> {
         Ok(Some((access, entries.unwrap_or_default())))
     }
 
-    /// Reads the next page of its one key or range, with the rows of its entries, if this node has them at once. They are not filtered yet.
-    fn next_local(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
+    /// Adds the rows of the next page of its one range to an empty sink, if this node has them at once. They are not filtered yet.
+    fn next_local(
+        &mut self,
+        reader: Option<&RowReader>,
+        rows: &mut impl RowSink,
+        exec: &mut Exec<'_>,
+    ) -> Result<bool> {
+        let Some(reader) =
+            reader.filter(|_| self.has_begun && self.is_local && self.read_mode == ReadMode::Snapshot)
+        else {
+            return Ok(false);
+        };
+        self.is_local = self.next_local_page(reader, rows, exec)?.is_some();
+        match self.is_local {
+            true => self.pages += 1,
+            false => rows.clear(),
+        }
+        Ok(self.is_local)
+    }
+
+    fn next_local_page(
+        &mut self,
+        reader: &RowReader,
+        rows: &mut impl RowSink,
+        exec: &mut Exec<'_>,
+    ) -> Result<Option<()>> {
         let (scan, limit) = (self.scan, self.page_size);
-        let is_plain = self.is_local
-            && self.unread.len() == 1
-            && self.read_mode == ReadMode::Snapshot
-            && self.nearest.is_none()
-            && !scan.access.is_combined()
-            && scan.row_reader().is_some();
-        let Some((_, keys)) =
+        let is_plain = self.unread.len() == 1 && self.nearest.is_none() && !scan.access.is_combined();
+        let Some((_, Keys::Range(start, end))) =
             self.unread.front_mut().filter(|(access, _)| is_plain && std::ptr::eq(*access, &scan.access))
         else {
             return Ok(None);
         };
         let (keyspace, is_backward) =
-            (&scan.access.index_of(&scan.table).keyspace, scan.order == Some(Direction::Backward));
-        let (mut rows, mut entries) = (Vec::new(), PackedEntries::default());
-        let read = match &*keys {
-            Keys::One(key) if scan.access.index.is_none() => {
-                read_rows(scan, once(&key[..]), exec, |row| rows = vec![row])?
-            }
-            Keys::One(key) => {
-                exec.store.read_local(keyspace, once(&key[..]), ReadMode::Snapshot, |key, value| {
-                    value.into_iter().for_each(|value| entries.push(key, value));
-                })
-            }
-            Keys::Range(start, end) => {
-                let range = Range {
-                    keyspace: keyspace.clone(),
-                    start: start.clone(),
-                    end: end.clone(),
-                    limit,
-                    read_mode: ReadMode::Snapshot,
-                };
-                exec.store.scan_local(range, is_backward).map(|page| entries = page)
-            }
+            (scan.access.index_of(&scan.table).keyspace.clone(), scan.order == Some(Direction::Backward));
+        let mut range = Range {
+            keyspace,
+            start: std::mem::take(start),
+            end: end.take(),
+            limit,
+            read_mode: ReadMode::Snapshot,
         };
-        let rows = match read {
-            Some(()) if entries.ends.is_empty() => Some(rows),
-            Some(()) => rows_of_entries(scan, &entries, exec)?,
-            None => None,
-        };
-        self.is_local = rows.is_some();
-        if self.is_local {
-            (self.page_size, self.pages) = ((4 * limit).clamp(PAGE_MIN, PAGE_MAX), self.pages + 1);
-            match (keys, entries.next(is_backward)) {
-                (Keys::Range(start, end), Some(next)) => {
-                    if is_backward {
-                        *end = Some(next)
-                    } else {
-                        *start = next
-                    }
-                    self.page_size =
-                        self.page_size.min(exec.next_page_size(entries.ends.len(), entries.bytes.len()));
-                }
-                _ => self.unread.clear(),
-            }
+        let page = exec.store.scan_local(&mut range, is_backward);
+        (*start, *end) = (range.start, range.end);
+        let Some(page) = page else { return Ok(None) };
+        if rows_of_page((scan, reader), &page, rows, exec)?.is_none() {
+            return Ok(None);
         }
-        Ok(rows)
+        let Some(next) = page.next(is_backward) else {
+            self.unread.clear();
+            return Ok(Some(()));
+        };
+        if is_backward {
+            *end = Some(next);
+        } else {
+            *start = next;
+        }
+        self.page_size =
+            (4 * limit).clamp(PAGE_MIN, PAGE_MAX).min(exec.next_page_size(page.ends.len(), page.bytes.len()));
+        Ok(Some(()))
     }
 
     async fn filter<R: Send>(
@@ -387,7 +399,7 @@ impl<'p> ScanState<'p> {
         };
         let filter = match self.pages {
             0 | 1 if self.searches.is_empty() && rows.len() <= PAGE_MIN => filter,
-            _ => self.filter.get_or_insert_with(|| exec.computed_once(filter)),
+            _ => self.filter.get_or_insert_with(|| exec.computed_once(filter).into()),
         };
         let filter = Each::new([filter]);
         let mut passed = Vec::with_capacity(rows.len());
@@ -499,7 +511,8 @@ impl<'p> ScanState<'p> {
             return Ok(());
         }
         if let Some(pipeline) = self.steps(exec) {
-            self.sent = Some(RunningFragment::of_rest(pipeline, (start.clone(), end.clone()), exec).await?);
+            self.sent =
+                Some(RunningFragment::of_rest(pipeline, (start.clone(), end.clone()), exec).await?.into());
         }
         Ok(())
     }
@@ -516,14 +529,34 @@ impl<'p> ScanState<'p> {
         // `EXPLAIN ANALYZE` shows the rows that pass the scan's own filter.
         let position = if exec.measured.is_some() { pipeline.steps.len() } else { 0 };
         pipeline.steps.splice(position..position, filters);
-        pipeline.steps.extend(self.late_filter.clone().map(Step::Keep));
+        pipeline.steps.extend(self.late_filter.as_deref().cloned().map(Step::Keep));
         Some(pipeline)
     }
 
     /// Starts again from the first key.
     pub(super) fn rewind(&mut self) {
         let runtime_filters = std::mem::take(&mut self.runtime_filters);
-        *self = Self { runtime_filters, ..Self::new(self.scan, self.outer.clone()) };
+        *self = Self { runtime_filters, ..Self::within(self.scan, self.outer.clone()) };
+    }
+
+    /// Adds the next rows, perhaps none, to an empty page. `reader` decodes those that need no filter.
+    pub(super) async fn next_flat(
+        &mut self,
+        reader: Option<&RowReader>,
+        page: &mut FlatRows,
+        exec: &mut Exec<'_>,
+    ) -> Result<()> {
+        if !self.has_begun && !self.scan.facts().finds_one_entry {
+            self.has_begun = true;
+            self.begin(exec).await?;
+        }
+        if !self.has_ended() && !self.next_local(reader, page, exec)? {
+            match boxed(|| self.next(exec)).await? {
+                Some(rows) => page.extend(rows),
+                None => (self.sent, self.unread) = (None, VecDeque::new()),
+            }
+        }
+        Ok(())
     }
 
     /// Returns the next batch, which may be empty, or `None` at the end.
@@ -535,11 +568,20 @@ impl<'p> ScanState<'p> {
         if let Some(sent) = &mut self.sent {
             return boxed(|| sent.next(exec)).await;
         }
+        let (scan, mut rows) = (self.scan, Vec::new());
+        if !self.has_begun
+            && self.read_mode == ReadMode::Snapshot
+            && let Some(reader) = scan.row_reader().filter(|_| scan.facts().finds_one_entry)
+            && read_key((scan, reader), (&scan.access, &[]), &self.outer, &mut rows, exec)?.is_some()
+        {
+            (self.has_begun, self.is_filter_implied) = (true, scan.facts().is_filter_implied);
+            return self.end_page(rows, |row| row, exec).await;
+        }
         let rows = match self.start(exec).await? {
             Some(rows) => Some(rows).filter(|rows| !rows.is_empty()),
             None => {
-                while let Some(rows) = self.next_local(exec)? {
-                    if let Some(found) = self.end_page(rows, |row| row, exec).await? {
+                while self.next_local(self.scan.row_reader(), &mut rows, exec)? {
+                    if let Some(found) = self.end_page(std::mem::take(&mut rows), |row| row, exec).await? {
                         return Ok(Some(found));
                     }
                 }

@@ -5,7 +5,6 @@ use crate::kv::Scratch;
 use crate::spill::unpack_rows;
 use std::collections::VecDeque;
 use std::sync::Arc;
-use trandb_sql_expr::functions::variables::TransitionRows;
 use trandb_sql_types::budget::reserve;
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::value::{Row, Value, pack};
@@ -123,8 +122,6 @@ pub(super) enum Shared {
     Here(Arc<Vec<Row>>),
     /// Each reader has a clone.
     Disk(SpilledRows),
-    /// The rows belong to the statement that has fired a trigger.
-    Transition(Arc<dyn TransitionRows>),
 }
 
 impl Exec<'_> {

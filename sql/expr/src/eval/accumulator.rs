@@ -116,7 +116,24 @@ impl Accumulator {
     ///
     /// # Errors
     /// `22003` if a sum overflows.
+    #[inline]
     pub fn add(&mut self, args: &[Value]) -> Result<()> {
+        if let (Value::Int(own), [Value::Int(number)]) = (&mut self.value, args) {
+            let result = match self.kind {
+                AggregateKind::Sum | AggregateKind::Average => own.checked_add(*number),
+                AggregateKind::Min => Some(*number.min(own)),
+                AggregateKind::Max => Some(*number.max(own)),
+                _ => None,
+            };
+            if let Some(result) = result {
+                (*own, self.count) = (result, self.count + 1);
+                return Ok(());
+            }
+        }
+        self.add_any(args)
+    }
+
+    fn add_any(&mut self, args: &[Value]) -> Result<()> {
         let first = args.first().cloned().unwrap_or(Value::Null);
         let takes_nulls = matches!(
             self.kind,

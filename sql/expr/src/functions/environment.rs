@@ -4,7 +4,7 @@ use super::routines::CallSignature;
 use super::seeded::{SPLIT_MIX_STEP, SeededRandom, split_mix};
 use super::variables::Frame;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use trandb_sql_catalog::deferred::Deferred;
 use trandb_sql_catalog::definitions::{Catalog, Routine, Semantics, SystemTable, Table, UserType, View};
 use trandb_sql_catalog::privileges::Authority;
@@ -181,6 +181,15 @@ impl Calls {
     }
 }
 
+/// The calls of a statement that its session applies when it ends.
+#[derive(Debug, Default, PartialEq, Eq)]
+pub struct SideEffects {
+    /// Of `set_config`: the name, the new value, and whether it is local to the transaction.
+    pub settings: Vec<(String, Option<String>, bool)>,
+    /// Of `pg_notify`: channel and payload.
+    pub notifications: Vec<(String, String)>,
+}
+
 /// The session state that functions can read.
 #[derive(Debug)]
 pub struct Environment {
@@ -206,14 +215,14 @@ pub struct Environment {
     pub hypothetical: trandb_sql_catalog::advisor::Hypotheticals,
     /// Settings by name.
     pub settings: Arc<SettingValues>,
+    /// `session_replication_role` disables ordinary triggers and foreign keys.
+    pub is_replica: bool,
     /// The state of the random number generator.
     pub random: AtomicU64,
     /// The generator of `setseed`. None outside of a session.
     pub seeded: Option<Arc<SeededRandom>>,
-    /// Pending `set_config` calls: the name, the new value, and whether it is local to the transaction.
-    pub pending_settings: Mutex<Vec<(String, Option<String>, bool)>>,
-    /// Pending `pg_notify` calls: channel and payload.
-    pub notifications: Mutex<Vec<(String, String)>>,
+    /// Unset until the first one.
+    pub side_effects: OnceLock<Mutex<SideEffects>>,
     /// The number of row IDs that the statement has generated.
     pub rows_made: Arc<AtomicU64>,
     /// The function in which the statement runs.
@@ -249,8 +258,8 @@ impl Environment {
             settings: Arc::default(),
             random: AtomicU64::default(),
             seeded: None,
-            pending_settings: Mutex::default(),
-            notifications: Mutex::default(),
+            side_effects: OnceLock::new(),
+            is_replica: false,
             rows_made: Arc::default(),
             frame: Frame::default(),
             calls: Calls::default(),
@@ -291,8 +300,8 @@ impl Environment {
         if let Some(mode) = self.modes.shown(self.is_in_recovery()).setting(&name) {
             return Some(mode.to_owned());
         }
-        let pending_settings = self.pending_settings.lock().unwrap_or_else(PoisonError::into_inner);
-        let setting = pending_settings.iter().rfind(|(wanted, ..)| wanted.to_lowercase() == name);
+        let pending = self.side_effects();
+        let setting = pending.settings.iter().rfind(|(wanted, ..)| wanted.to_lowercase() == name);
         let newer = self.calls.settings.lock().unwrap_or_else(PoisonError::into_inner);
         setting
             .and_then(|(_, value, _)| value.clone())
@@ -309,9 +318,20 @@ impl Environment {
         }
     }
 
+    pub(crate) fn side_effects(&self) -> MutexGuard<'_, SideEffects> {
+        self.side_effects.get_or_init(Mutex::default).lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Takes the calls that the session has yet to apply, if there are any.
+    #[inline]
+    pub fn take_side_effects(&self) -> Option<SideEffects> {
+        self.side_effects.get()?;
+        Some(std::mem::take(&mut *self.side_effects())).filter(|taken| *taken != SideEffects::default())
+    }
+
     /// Records a call of `set_config`.
     pub(crate) fn change_setting(&self, setting: (String, Option<String>, bool)) {
-        self.pending_settings.lock().unwrap_or_else(PoisonError::into_inner).push(setting);
+        self.side_effects().settings.push(setting);
         self.calls.setting_changes.fetch_add(1, Ordering::Relaxed);
     }
 

@@ -3,7 +3,7 @@
 use super::names::{name_of, number_of, object, parse_name, type_name};
 use super::text::quote_name;
 use super::{ANY, Environment, Function, f, int_at, lax, text_at, variadic, volatile};
-use std::sync::{Arc, PoisonError};
+use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Column, Index, Object, TEMPORARY};
 use trandb_sql_catalog::store::check_notification;
 use trandb_sql_types::data_types::Modifier;
@@ -208,7 +208,7 @@ pub(super) const FUNCTIONS: &[Function] = &[
     volatile(lax("set_config", &[Text, Text, Bool], Text, set_config)),
     volatile(lax("pg_notify", &[Text, Text], Type::Void, |args, environment| {
         let (channel, payload) = (text_at(args, 0), text_at(args, 1));
-        let mut notifications = environment.notifications.lock().unwrap_or_else(PoisonError::into_inner);
+        let notifications = &mut environment.side_effects().notifications;
         check_notification(channel, payload, notifications.len())?;
         notifications.push((channel.to_owned(), payload.to_owned()));
         Ok(Value::text(""))

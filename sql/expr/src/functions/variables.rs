@@ -65,6 +65,11 @@ impl TransitionTables {
     pub fn id(position: usize) -> usize {
         usize::MAX / 2 + position
     }
+
+    /// The rows of the table with this [number](Self::id).
+    pub fn rows_of(&self, id: usize) -> Option<Arc<dyn TransitionRows>> {
+        self.tables.get(id.checked_sub(Self::id(0))?).map(|(_, rows)| rows.clone())
+    }
 }
 
 /// The function in which a statement runs.

@@ -1,5 +1,6 @@
 //! Joins.
 
+use super::Scan;
 use super::derived::Derived;
 use super::{Access, Estimate, Expr, Plan};
 use serde::{Deserialize, Serialize};
@@ -98,6 +99,16 @@ impl Join {
             estimate: None,
             derived: Derived::default(),
         }
+    }
+
+    /// The right scan and its access path, if that finds at most one row for each left row.
+    #[inline]
+    pub fn unique_lookup(&self) -> Option<(&Scan, &Access)> {
+        let (Some(Lookup { access, is_of_left: false, .. }), Plan::Scan(scan)) = (&self.lookup, &self.right)
+        else {
+            return None;
+        };
+        (access.finds_one_row(&scan.table) && scan.table.compression().is_none()).then_some((scan, access))
     }
 
     pub fn width(&self) -> usize {

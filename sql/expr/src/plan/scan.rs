@@ -41,6 +41,8 @@ pub struct Scan {
 pub struct ScanFacts {
     /// See [`Scan::reads_one_key`].
     pub reads_one_key: bool,
+    /// Its access path [is one key](Access::is_one_key).
+    pub finds_one_entry: bool,
     /// The scan reads one row by its primary key, and its filter tests nothing else.
     pub tests_only_key: bool,
     /// Every row within the keys of its access path passes its filter.
@@ -48,6 +50,7 @@ pub struct ScanFacts {
     /// The parts of its index.
     pub parts: Vec<Part>,
     whole_reader: OnceLock<Option<RowReader>>,
+    narrow_reader: OnceLock<Option<RowReader>>,
     entry_readers: OnceLock<(RowKeys, Option<EntryReader>)>,
 }
 
@@ -185,6 +188,13 @@ impl Access {
         self.is_whole_key(table) && self.union.is_empty() && !self.prefix.iter().any(KeyValues::is_many)
     }
 
+    /// Whether it is one key of a unique index, which can be computed without waiting and more than once.
+    pub fn is_one_key(&self, table: &Table) -> bool {
+        self.finds_one_row(table)
+            && !self.is_combined()
+            && self.prefix.iter().flat_map(KeyValues::exprs).all(Expr::is_movable)
+    }
+
     pub fn exprs(&self) -> Vec<&Expr> {
         let bounds = self.lower.iter().chain(&self.upper).flat_map(|bound| &bound.exprs);
         let others = self.union.iter().chain(&self.intersection).flat_map(Self::exprs);
@@ -250,10 +260,12 @@ impl Scan {
         let mut conjuncts = Expr::conjuncts_of(self.filter.as_ref()).into_iter();
         ScanFacts {
             reads_one_key: self.reads_one_key(),
+            finds_one_entry: self.access.is_one_key(&self.table),
             tests_only_key: self.tests_only_key(),
             is_filter_implied: is_exact && conjuncts.all(|conjunct| self.keys_imply(conjunct) == Some(true)),
             parts: self.table.parts(index),
             whole_reader: OnceLock::new(),
+            narrow_reader: OnceLock::new(),
             entry_readers: OnceLock::new(),
         }
     }
@@ -265,6 +277,21 @@ impl Scan {
             RowReader::new(&self.table, &Vec::from_iter(0..self.width())).ok().filter(|_| !self.has_version)
         };
         self.reader.as_deref().or_else(|| self.facts().whole_reader.get_or_init(of_all).as_ref())
+    }
+
+    /// Decodes only the output columns that its consumer uses, or all if `is_used` returns none. None if its filter needs the rows.
+    #[inline]
+    pub fn reader_for(&self, is_used: impl FnOnce() -> Option<Vec<bool>>) -> Option<&RowReader> {
+        let facts = self.facts();
+        let narrow = || {
+            let whole =
+                self.row_reader().filter(|_| facts.is_filter_implied || self.filter.is_none())?.clone();
+            Some(match is_used() {
+                Some(is_used) => whole.without(|column| !is_used[column]),
+                None => whole,
+            })
+        };
+        facts.narrow_reader.get_or_init(narrow).as_ref()
     }
 
     /// For its secondary index: finds the row keys in the entries, and decodes the output columns if these hold them all.

@@ -269,7 +269,7 @@ async fn apply_rows(session: &mut Session, matched: &Table, rows: &ReplicatedRow
     lock_for_writing(session, matched.id).await?;
     let (environment, mut change) = loop {
         let catalog = session.next_catalog().await?;
-        session.begin_statement().await?;
+        session.begin_statement();
         let environment = session.environment(catalog.clone());
         let table = catalog.table(matched.id).ok_or_else(concurrent_change)?;
         if table.columns != matched.columns {

@@ -160,7 +160,7 @@ async fn commit_subscription_with(
 ) -> Result<()> {
     session.roll_back().await;
     session.begin(Some(Isolation::ReadCommitted), Some(false), true, None).await?;
-    session.begin_statement().await?;
+    session.begin_statement();
     store_subscription(session, change, log).await?;
     session.commit().await
 }

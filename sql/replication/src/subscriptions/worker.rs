@@ -141,7 +141,7 @@ impl<'a> Worker<'a> {
 
     async fn lock_progress(&mut self) -> Result<Progress> {
         begin_applying(self.session).await?;
-        self.session.begin_statement().await?;
+        self.session.begin_statement();
         Progress::lock(&mut self.session.transaction().store, self.subscription.id)
             .await?
             .ok_or_else(superseded)

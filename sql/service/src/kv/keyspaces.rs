@@ -2,6 +2,7 @@
 
 use super::store::{REQUEST_MAX, Source};
 use futures_util::future::BoxFuture;
+use trandb_api::KeyspaceName;
 use trandb_cluster::ErrorCode;
 use trandb_cluster::colocation::TableHome;
 use trandb_cluster::keyspace::{KeyKind, KeyspaceRequest, NewKeyspace, Placement as KeyPlacement};
@@ -63,8 +64,8 @@ impl Source {
 
 #[warn(clippy::missing_trait_methods)]
 impl Keyspaces for Source {
-    fn keyspace_id(&self, name: &str) -> Option<u32> {
-        self.backend.keyspace(Some(name)).ok().map(|id| id.0)
+    fn keyspace_id(&self, name: &KeyspaceName) -> Option<u32> {
+        self.backend.bound_keyspace(name).map(|id| id.0)
     }
 
     fn create_catalog(&self) -> BoxFuture<'_, Result<()>> {

@@ -8,7 +8,8 @@ use futures_util::future::BoxFuture;
 use std::slice::from_ref;
 use std::sync::Arc;
 use tokio::task::JoinHandle;
-use trandb_api::boxed;
+use trandb_api::txn::{LocalKeys, PackedEntries, VisitValue};
+use trandb_api::{KeyspaceName, boxed};
 use trandb_cluster::wire::{self, KeyOp, KeyResult, ScanRequest, Versioned};
 use trandb_cluster::{EncodedKey, Error, KeyspaceId, Timestamp};
 use trandb_coordinator::{page_of, scan_request};
@@ -74,6 +75,15 @@ impl Reader {
         page
     }
 
+    /// Its timestamp, unless it has to wait for one.
+    fn local_timestamp(&mut self) -> Option<Timestamp> {
+        self.at.or_else(|| {
+            let now = self.source.backend.timestamp_now()?;
+            self.prefixes.clear();
+            Some(self.read_from(now))
+        })
+    }
+
     async fn read_timestamp(&mut self) -> Result<Option<Timestamp>> {
         if !self.prefixes.is_empty() {
             Box::pin(self.begin_token_read(None)).await;
@@ -134,6 +144,25 @@ impl SnapshotReader for Reader {
         if self.at.is_none() {
             self.prefixes = prefixes;
         }
+    }
+
+    fn read_local(
+        &mut self,
+        keyspace: &KeyspaceName,
+        keys: LocalKeys<'_, '_>,
+        visit: VisitValue<'_>,
+    ) -> Option<()> {
+        let at = match self.read_scope {
+            ReadScope::More => Some(self.local_timestamp()?),
+            _ => self.at,
+        };
+        self.source.backend.read_local((keyspace, keys), at, &self.source.user.context(REQUEST_MAX), visit)
+    }
+
+    fn scan_local(&mut self, range: &Range, is_reverse: bool) -> Option<PackedEntries> {
+        // Long scans gain more by prefetching.
+        let at = (range.limit < AHEAD_FROM as usize).then(|| self.local_timestamp())??;
+        self.source.backend.scan_local(range, is_reverse, at, &self.source.user.context(REQUEST_MAX))
     }
 
     /// A single-key query has no snapshot before this call.

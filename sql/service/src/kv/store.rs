@@ -11,6 +11,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
 use tokio::time::Instant;
+use trandb_api::KeyspaceName;
 use trandb_api::boxed;
 use trandb_api::txn::{BeginOptions, Transaction};
 use trandb_backend::{Backend, RequestContext};
@@ -240,7 +241,7 @@ impl Transactions for Source {
         self.backend.are_leaders_spread(keyspaces)
     }
 
-    fn partition_count(&self, keyspace: &str) -> usize {
+    fn partition_count(&self, keyspace: &KeyspaceName) -> usize {
         self.backend.partition_count(keyspace)
     }
 

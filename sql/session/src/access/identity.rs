@@ -2,6 +2,7 @@
 
 use crate::Session;
 use crate::schema::table_locks::databases::use_database;
+use crate::settings::Known;
 use crate::settings::advisor::refuse_database_setting;
 use crate::settings::is_for_superusers;
 use futures_util::future::BoxFuture;
@@ -12,10 +13,34 @@ use trandb_sql_types::error::{Result, SqlError, state};
 
 const TOO_MANY_CONNECTIONS: &str = "53300";
 
+/// The authority that a session's settings have chosen among some users.
+pub(crate) struct Chosen {
+    users: Arc<Authority>,
+    known: Arc<Known>,
+    authority: Arc<Authority>,
+}
+
 impl Session {
     /// The current user's privileges at this moment.
     pub fn authority(&self) -> Arc<Authority> {
         self.acting.clone().unwrap_or_else(|| self.chosen_authority())
+    }
+
+    /// The same for a caller that has the cluster's users. It compares no names while these and the settings stay the same.
+    #[inline]
+    pub(crate) fn authority_among(&mut self, users: &Arc<Authority>) -> Arc<Authority> {
+        if let Some(acting) = &self.acting {
+            return acting.clone();
+        }
+        let known = self.settings.known();
+        self.chosen
+            .take_if(|chosen| !Arc::ptr_eq(&chosen.users, users) || !Arc::ptr_eq(&chosen.known, known));
+        let choose = || Chosen {
+            authority: users.clone().for_session(&self.user, &known.session_user, &known.current_user),
+            users: users.clone(),
+            known: known.clone(),
+        };
+        self.chosen.get_or_insert_with(choose).authority.clone()
     }
 
     /// The current user's privileges outside of functions.

@@ -1,7 +1,7 @@
 //! The role and the database of a session, and the statements about roles and privileges.
 
 mod databases;
-mod identity;
+pub(crate) mod identity;
 mod redaction;
 mod renamed_roles;
 pub(crate) mod roles;

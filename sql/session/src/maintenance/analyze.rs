@@ -41,7 +41,7 @@ pub(crate) async fn analyze(
     if use_bound(session, (None, None), &named, catalog).await? {
         // The tables may have changed while it waited.
         let catalog = session.next_catalog().await?;
-        session.begin_statement().await?;
+        session.begin_statement();
         return Box::pin(analyze(session, names, &session.environment(catalog))).await;
     }
     for table in skipped {

@@ -72,7 +72,7 @@ pub(crate) async fn run_native(
     args: &[Value],
 ) -> Result<Value> {
     let args = args.iter().cloned().zip(call.types.parameters.iter().map(|(ty, _)| *ty)).collect();
-    session.begin_statement().await?;
+    session.begin_statement();
     // It may have effects outside of the transaction.
     session.await_predecessors().await?;
     let was_pipelined = session.set_pipelined(false);

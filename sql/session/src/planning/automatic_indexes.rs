@@ -39,7 +39,7 @@ pub(crate) struct Watch {
     tables: Vec<ObjectId>,
     is_analyzed: bool,
     /// Some execution may read an automatic index.
-    has_automatic: bool,
+    pub(crate) has_automatic: bool,
     identity: OnceLock<(u64, Label)>,
 }
 
@@ -58,15 +58,29 @@ pub(crate) struct Watched {
     indexes: Vec<ObjectId>,
 }
 
+impl Watched {
+    /// Replaces [`begin_watched`] for a plan without automatic indexes.
+    pub(crate) fn without_indexes(session: &Session) -> Self {
+        Self { began: session.shared.database.now(), indexes: Vec::new() }
+    }
+}
+
 impl Watch {
     /// `is_final`: no execution has another plan, which might read an automatic index.
     pub(crate) fn of(planned: &Planned, is_final: bool, catalog: &Catalog) -> Option<Self> {
-        let (mut tables, mut has_automatic) = (Vec::new(), false);
+        let (mut tables, mut has_automatic, mut looked_up) = (Vec::new(), false, Vec::new());
         planned.each_node(&mut |node| {
+            if let Plan::Join(join) = node
+                && matches!(&join.left, Plan::Scan(left) if left.access.finds_one_row(&left.table))
+            {
+                looked_up.extend(join.unique_lookup().map(|(scan, _)| std::ptr::from_ref(scan)));
+            }
             each_index(node, &mut |index, _| has_automatic |= index.is_automatic);
             if let Plan::Scan(scan) = node {
                 has_automatic |= !is_final && scan.table.automatic_indexes().next().is_some();
-                if is_eligible(&scan.table) && !scan.access.finds_one_row(&scan.table) {
+                let finds_one_row =
+                    scan.access.finds_one_row(&scan.table) || looked_up.contains(&std::ptr::from_ref(scan));
+                if is_eligible(&scan.table) && !finds_one_row {
                     tables.push(scan.table.id);
                 }
             }
@@ -151,11 +165,6 @@ pub(crate) async fn begin_watched(
     planned: &mut Arc<Planned>,
 ) -> Result<Watched> {
     let began = session.shared.database.now();
-    let is_generic = Arc::ptr_eq(planned, &execution.plans.generic);
-    if is_generic && execution.plans.watch.as_ref().is_some_and(|watch| !watch.has_automatic) {
-        return Ok(Watched { began, indexes: Vec::new() });
-    }
-
     let (current, mut read) = (planned.clone(), BTreeMap::new());
     current.each_node(&mut |node| {
         each_index(node, &mut |index, is_expected| {
@@ -214,7 +223,9 @@ fn bind_again(
     Execution { prepared, params, environment, .. }: Execution<'_>,
 ) -> Result<Planned> {
     let Some(statement) = &prepared.statement else { return Ok(Planned::Other) };
-    let (mut bound, _) = session.bind_statement(statement, environment, prepared.params.clone())?;
+    // The statements of a function share an environment without variables.
+    let own = session.environment_as(environment.authority.clone(), environment.catalog.clone());
+    let (mut bound, _) = session.bind_statement(statement, &own, prepared.params.clone())?;
     bound.rows_mut().into_iter().for_each(|plan| bind_parameters(plan, params));
     Ok(bound)
 }

@@ -7,7 +7,7 @@ use super::{Planned, Plans, explain_options};
 use crate::errors::failed;
 use crate::schema::table_locks::wait::Wait;
 use crate::schema::table_locks::weak::take_weak_locks;
-use crate::settings::show_fields;
+use crate::settings::{Known, show_fields};
 use crate::{Session, StatementResult};
 use futures_util::future::BoxFuture;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -20,11 +20,9 @@ use trandb_sql_catalog::statistics::{Cost, Text, without_constants};
 use trandb_sql_exec::locks::HeldTables;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_planner::bind::Field;
-use trandb_sql_planner::optimize::RuleSet;
 use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::{DmlKind, NamedOption, Statement, Transaction};
-use trandb_sql_types::value::{DateOrder, OutputStyle};
 
 /// The limit on a session's named prepared statements.
 const PREPARED_MAX: usize = 10_000;
@@ -34,16 +32,8 @@ pub(crate) struct PlanKey {
     stamp: (i64, u64, Option<i64>, bool),
     /// See [`moment_key`].
     moment: Option<(i64, Option<u64>)>,
-    path: Arc<[String]>,
     authority: Weak<Authority>,
-    disabled_rules: RuleSet,
-    style: OutputStyle,
-    /// The meaning of literals depends on these two.
-    zone: String,
-    date_order: DateOrder,
-    row_security: bool,
-    reads_past: bool,
-    may_be_dump: bool,
+    settings: Arc<Known>,
 }
 
 /// The inputs of the past privileges that a plan was bound with: a version of the catalog, and a timestamp if grants have followed it.
@@ -457,15 +447,8 @@ impl Session {
         PlanKey {
             stamp: catalog.stamp(),
             moment: moment_key(catalog, authority),
-            path: self.settings.known().path.clone(),
             authority: Arc::downgrade(authority),
-            disabled_rules: self.settings.known().disabled_rules,
-            style: self.settings.known().style,
-            zone: self.settings.known().zone.clone(),
-            date_order: self.settings.known().date_order,
-            row_security: self.settings.known().row_security,
-            reads_past: self.settings.known().as_of.is_some(),
-            may_be_dump: self.settings.known().may_be_dump,
+            settings: self.settings.known().clone(),
         }
     }
 
@@ -533,11 +516,8 @@ impl Session {
     pub(crate) fn is_current(&self, key: &PlanKey, catalog: &Catalog, authority: &Arc<Authority>) -> bool {
         let known = self.settings.known();
         key.authority.as_ptr() == Arc::as_ptr(authority)
-            && (&key.path, key.disabled_rules, key.style) == (&known.path, known.disabled_rules, known.style)
-            && key.moment == moment_key(catalog, authority)
-            && (&key.zone, key.date_order) == (&known.zone, known.date_order)
-            && (key.stamp, key.row_security, key.reads_past, key.may_be_dump)
-                == (catalog.stamp(), known.row_security, known.as_of.is_some(), known.may_be_dump)
+            && (key.stamp, key.moment) == (catalog.stamp(), moment_key(catalog, authority))
+            && (Arc::ptr_eq(&key.settings, known) || key.settings.has_plans_of(known))
     }
 
     /// Counts an execution of a statement. Returns how often it had to be planned.

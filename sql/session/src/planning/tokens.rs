@@ -155,8 +155,8 @@ pub(crate) fn begin_token_read(
     exec: &mut Exec<'_>,
 ) -> Result<(), SqlError> {
     let Planned::Query(query) = &*plans.generic else { return Ok(()) };
-    if !exec.database.is_distributed()
-        || *plans.read_scope.get_or_init(|| query.plan.read_scope()) != Some(ReadScope::More)
+    if *plans.read_scope.get_or_init(|| query.plan.read_scope()) != Some(ReadScope::More)
+        || !exec.database.is_distributed()
     {
         return Ok(());
     }

@@ -395,7 +395,7 @@ impl<'a> Activation<'a> {
     pub(crate) async fn compute(&mut self, expr: &Expr) -> Result<Value> {
         let environment = self.environment();
         let session = &mut *self.session;
-        session.begin_statement().await?;
+        session.begin_statement();
         let mut routines = Vec::new();
         expr.any(&mut |part| {
             if let Kind::Subplan(subplan) = &part.kind

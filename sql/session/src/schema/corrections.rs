@@ -65,7 +65,8 @@ pub fn apply_corrections(session: &mut Session) -> BoxFuture<'_, Result<()>> {
 /// Begins a statement, which sees the transaction's earlier ones.
 async fn next_statement(session: &mut Session) -> Result<Arc<Catalog>> {
     let catalog = session.next_catalog().await?;
-    session.begin_statement().await.map(|()| catalog)
+    session.begin_statement();
+    Ok(catalog)
 }
 
 async fn edit(

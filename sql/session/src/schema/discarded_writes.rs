@@ -6,6 +6,7 @@
 use crate::Open;
 use std::collections::BTreeSet;
 use trandb_sql_catalog::definitions::{Catalog, ObjectId, TEMPORARY, Table};
+use trandb_sql_catalog::store::table_of_keyspace;
 use trandb_sql_types::error::{Result, SqlError, state};
 
 /// Whether `other` lacks a visible column of `table`.
@@ -55,12 +56,15 @@ pub(super) async fn guard_discarded_tables(
         };
         for table in members.into_iter().filter(|_| is_discarded) {
             let others = table.indexes.iter().map(|index| &index.keyspace).chain(table.batch_keyspace());
-            let (rows, indexes) = (table.rows.keyspace.clone(), Vec::from_iter(others.cloned()));
+            let (rows, mut indexes) = (table.rows.keyspace.clone(), Vec::from_iter(others.cloned()));
             for keyspace in indexes.iter().chain([&rows]) {
                 if open.store.has_outdated_reads(keyspace).await? {
                     return Err(written_since_read(table));
                 }
             }
+            // An automatic index can have been dropped since it was scanned.
+            let scanned = open.store.scanned_keyspaces();
+            indexes.extend(scanned.filter(|name| table_of_keyspace(name) == Some(table.id)).cloned());
             let checked = open.store.forbid_writes(&rows, &indexes).await;
             checked.map_err(|error| if error.is_retryable() { written_since_read(table) } else { error })?;
         }

@@ -68,6 +68,8 @@ pub struct Known {
     pub(crate) row_security: bool,
     /// `synchronize_seqscans` is off, as in the sessions of `pg_dump`.
     pub(crate) may_be_dump: bool,
+    /// `session_replication_role` is `replica`.
+    pub(crate) is_replica: bool,
     /// The default isolation level of transactions.
     pub isolation: Isolation,
     /// Whether transactions are read-only by default.
@@ -139,6 +141,19 @@ fn parse_path(text: &str, user: &str) -> Arc<[String]> {
 }
 
 impl Known {
+    /// Whether values are read and shown in the same way.
+    pub(crate) fn has_formats_of(&self, other: &Self) -> bool {
+        (&self.zone, self.date_order, self.style) == (&other.zone, other.date_order, other.style)
+    }
+
+    /// Whether statements get the same plans.
+    pub(crate) fn has_plans_of(&self, other: &Self) -> bool {
+        let flags = |known: &Self| (known.row_security, known.as_of.is_some(), known.may_be_dump);
+        self.has_formats_of(other)
+            && (&self.path, self.disabled_rules, flags(self))
+                == (&other.path, other.disabled_rules, flags(other))
+    }
+
     fn of(all: &SettingValues) -> Self {
         let text = |name: &str| all.get(name).unwrap_or_default();
         let time = |name: &str| text(name).parse().ok().map(Duration::from_millis);
@@ -148,6 +163,7 @@ impl Known {
             current_user: current_user.to_owned(),
             row_security: text("row_security") == "on",
             may_be_dump: text("synchronize_seqscans") == "off",
+            is_replica: all.get("session_replication_role") == Some("replica"),
             isolation: match text("default_transaction_isolation") {
                 "serializable" => Isolation::Serializable,
                 "repeatable read" => Isolation::RepeatableRead,
@@ -283,7 +299,8 @@ impl Settings {
     }
 
     /// The parsed values that every statement needs.
-    pub fn known(&self) -> &Known {
+    #[inline]
+    pub fn known(&self) -> &Arc<Known> {
         &self.known
     }
 

@@ -2,22 +2,24 @@
 
 use super::cursors::CursorQuery;
 use crate::errors::{read_only_transaction, without_transaction};
-use crate::planning::automatic_indexes::{Execution, begin_watched, end_watched, note_writes};
+use crate::planning::automatic_indexes::{Execution, Watched, begin_watched, end_watched, note_writes};
 use crate::planning::demand::{Demand, Prefix};
 use crate::planning::tokens::begin_token_read;
 use crate::planning::{Planned, Plans, Summary};
 use crate::schema::constraint_validity::{invalidate, invalidated_constraints};
-use crate::schema::table_locks::weak::use_planned;
+use crate::schema::table_locks::wait::Wait;
+use crate::schema::table_locks::weak::{rely_on_planned, use_tables};
 use crate::statement_result::Outcome;
-use crate::{Prepared, Receiver, Session, StatementResult};
-use std::sync::{Arc, PoisonError};
-use trandb_api::boxed;
+use crate::{Open, Prepared, Receiver, Session, StatementResult};
+use std::sync::Arc;
+use trandb_api::{Immediate, boxed};
 use trandb_sql_catalog::definitions::{Catalog, ObjectId, TEMPORARY};
+use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_catalog::store::{CATALOG, ReadScope};
-use trandb_sql_exec::operators::dml::{Changed, lock_single_row, require_fetched_key, run};
-use trandb_sql_exec::operators::{Exec, Operator, Outer, SingleRowQuery};
+use trandb_sql_exec::operators::dml::{Changed, require_fetched_key, run};
+use trandb_sql_exec::operators::{Exec, Operator, Outer, ShortQuery};
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_expr::functions::variables::TransitionTables;
+use trandb_sql_expr::functions::environment::SideEffects;
 use trandb_sql_expr::plan::{Change, ChangeKind};
 use trandb_sql_planner::bind::{Field, Query};
 use trandb_sql_types::error::{Result, SqlError, SqlReason, state};
@@ -139,11 +141,14 @@ impl Session {
         }
         let open = self.open.as_mut().ok_or_else(without_transaction)?;
         open.store.lock_timeout = self.settings.known().lock_timeout;
-        let catalog = self.next_catalog().await?;
+        let catalog = match self.unchanged_catalog() {
+            Some(catalog) => catalog,
+            None => boxed(|| self.next_catalog()).await?,
+        };
         if matches!(statement, Statement::Query(_) | Statement::Dml(_)) {
             self.temporary.check_semantics(&catalog)?;
         }
-        self.begin_statement().await?;
+        self.begin_statement();
         self.locate_cursor_row(statement, params)?;
         Ok(match self.catalog_for_snapshot(&catalog) {
             Some(usable) => (usable, true),
@@ -161,7 +166,7 @@ impl Session {
     ) -> Result<(Ready, Executed)> {
         let mut restarts = 0;
         loop {
-            let mut ready = match self.plan_statement(prepared, statement, params).await {
+            let (mut ready, users) = match self.plan_statement(prepared, statement, params).await {
                 Err(error)
                     if error.state().starts_with("42")
                         && boxed(|| self.wait_for_change(statement, prepared.params.clone())).await? =>
@@ -170,9 +175,12 @@ impl Session {
                 }
                 planned => planned?,
             };
-            if use_planned(self, &ready.plans, &ready.planned, &ready.environment.catalog).await? {
+            let uses =
+                rely_on_planned(self, (&ready.plans, &ready.planned), &ready.environment.catalog, users);
+            if !self.holds_weak_locks(&uses) && use_tables(self, &uses, Wait::of(self)).await? {
                 continue;
             }
+            drop(uses);
             let before = (self.transaction().store.effects, self.notices.len());
             let lent = receiver
                 .as_mut()
@@ -194,12 +202,13 @@ impl Session {
         }
     }
 
+    /// Also returns the cluster's users.
     async fn plan_statement(
         &mut self,
         prepared: &Prepared,
         statement: &Statement,
         params: &[Value],
-    ) -> Result<Ready> {
+    ) -> Result<(Ready, Arc<Authority>)> {
         // The one-time report of lost locks must not keep their release from running. Commits check them anyway.
         if self.locks.are_held() && prepared.text().text.to_ascii_lowercase().contains("pg_advisory_unlock") {
             drop(boxed(|| self.locks.verify()).await);
@@ -209,12 +218,11 @@ impl Session {
         if let Statement::Declare(declared) = statement {
             self.check_declaration(declared)?;
         }
-        let authority = self.authority();
+        let users = self.shared.database.authority();
+        let authority = self.authority_among(&users);
         let plans = self.planned_as(&authority, prepared, &catalog, is_new)?;
 
-        // A watched statement may be bound again, with the variables in its own environment.
-        let shares_environment =
-            self.is_nested() && !is_new && plans.watch.is_none() && self.nesting.frame.cursor_row.is_none();
+        let shares_environment = self.is_nested() && !is_new && self.nesting.frame.cursor_row.is_none();
         let environment = match shares_environment {
             true => self.function_environment(authority, catalog),
             false => Arc::new(self.environment_as(authority, catalog)),
@@ -224,7 +232,7 @@ impl Session {
             let optimizer = self.watched_optimizer(&environment);
             prepared.set_estimated_rows(planned.estimated_rows(&plans.summary, &optimizer));
         }
-        Ok(Ready { plans, planned, environment })
+        Ok((Ready { plans, planned, environment }, users))
     }
 
     async fn run_ready(
@@ -248,7 +256,10 @@ impl Session {
             open.store.observe(&CATALOG.into()).await?;
         }
         let execution = Execution { prepared, plans, params, environment };
-        let watched = match plans.watch {
+        let watched = match &plans.watch {
+            Some(watch) if !watch.has_automatic && Arc::ptr_eq(&ready.planned, &plans.generic) => {
+                Some(Watched::without_indexes(self))
+            }
             Some(_) => Some(boxed(|| begin_watched(self, execution, &mut ready.planned)).await?),
             None => None,
         };
@@ -279,6 +290,21 @@ impl Session {
         executed
     }
 
+    /// The result of [`Self::next_catalog`] if that has nothing to do, because the transaction has the node's current catalog.
+    #[inline]
+    fn unchanged_catalog(&self) -> Option<Arc<Catalog>> {
+        if let Some(catalog) = &self.nesting.shared_catalog {
+            return Some(catalog.clone());
+        }
+        let Open { catalog, written_by, has_new_catalog, .. } = self.open.as_ref()?;
+        let is_unchanged = !has_new_catalog
+            && catalog.version == written_by.version
+            && self.temporary.are_all_in(catalog)
+            && !self.locks.are_held()
+            && self.shared.has_version(catalog.version);
+        is_unchanged.then(|| catalog.clone())
+    }
+
     /// Updates the transaction's catalog for the next statement.
     pub async fn next_catalog(&mut self) -> Result<Arc<Catalog>> {
         if self.nesting.keeps_catalog() {
@@ -289,7 +315,7 @@ impl Session {
     }
 
     /// Takes a new snapshot, unless the statement shares that of its function's caller.
-    pub async fn begin_statement(&mut self) -> Result<()> {
+    pub fn begin_statement(&mut self) {
         self.nesting.targets = None;
         if !self.is_nested() {
             self.sequence_values.discard_reserves();
@@ -298,7 +324,6 @@ impl Session {
         if !self.nesting.is_read_only {
             self.transaction().store.begin_statement();
         }
-        Ok(())
     }
 
     /// Records what the functions that a statement calls must not disturb.
@@ -323,7 +348,7 @@ impl Session {
         let rows = match (statement, self.nesting.demand) {
             (Statement::Declare(_), _) | (_, Demand::Cursor) => 0,
             (_, Demand::All | Demand::First(_)) => return None,
-            _ if SingleRowQuery::of(&query.plan).is_some() => return None,
+            _ if ShortQuery::of(&query.plan).is_some_and(|short| short.reads_one_row()) => return None,
             (_, Demand::Portal(prefix)) => return Some(prefix),
             (_, Demand::Loop) => self.loop_rows(query.plan.is_volatile(), true),
         };
@@ -355,15 +380,14 @@ impl Session {
             begin_token_read(plans, planned, &mut exec)?;
         }
         let receiver = receiver.filter(|_| matches!(statement, Statement::Query(_)) && !changes);
-        let locked = match summary.locks_rows {
-            true => boxed(|| lock_single_row(&query.plan, &mut exec)).await?,
-            false => None,
+        let rows = match &mut ShortQuery::of(&query.plan) {
+            Some(short) if receiver.is_none() || short.returns_one_row() => short.run(&mut exec).await?,
+            _ => None,
         };
-        let (rows, taken) = match (locked, SingleRowQuery::of(&query.plan), receiver) {
-            (Some(rows), ..) => (rows, 0),
-            (None, Some(single), _) => (single.run(&mut exec).await?, 0),
-            (None, None, None) => (exec.collect(&query.plan, &Outer::default()).await?, 0),
-            (None, None, Some((receiver, taken))) => {
+        let (rows, taken) = match (rows, receiver) {
+            (Some(rows), _) => (rows, 0),
+            (None, None) => (exec.collect(&query.plan, &Outer::default()).await?, 0),
+            (None, Some((receiver, taken))) => {
                 let names = summary.shows_names.then_some(&**environment);
                 (boxed(|| stream_rows(&mut exec, query, names, receiver, taken)).await?, *taken)
             }
@@ -409,17 +433,21 @@ impl Session {
     }
 
     /// Applies the statement's pending `set_config` and `pg_notify` calls.
-    pub async fn apply_side_effects(&mut self, environment: &Environment) -> Result<()> {
-        let pending_settings =
-            std::mem::take(&mut *environment.pending_settings.lock().unwrap_or_else(PoisonError::into_inner));
-        for (name, value, is_local) in pending_settings {
+    #[inline]
+    pub fn apply_side_effects<'f>(&'f mut self, environment: &Environment) -> Immediate<'f, Result<()>> {
+        match environment.take_side_effects() {
+            Some(effects) => Immediate::waiting(|| self.apply(effects)),
+            None => Immediate::ready(Ok(())),
+        }
+    }
+
+    async fn apply(&mut self, SideEffects { settings, notifications }: SideEffects) -> Result<()> {
+        for (name, value, is_local) in settings {
             // The client is told of some settings.
             Box::pin(self.await_predecessors()).await?;
             self.refuse_if_restricted("set_config")?;
             self.change_setting(&name, value.as_deref(), is_local)?;
         }
-        let notifications =
-            std::mem::take(&mut *environment.notifications.lock().unwrap_or_else(PoisonError::into_inner));
         if notifications.is_empty() { Ok(()) } else { boxed(|| self.notify(notifications)).await }
     }
 
@@ -447,20 +475,14 @@ impl Session {
         Ok(())
     }
 
+    #[inline]
     pub fn exec<'a>(&'a mut self, environment: &'a Environment, params: &'a [Value]) -> Exec<'a> {
         let (database, sequences) = (self.shared.database.clone(), self.shared.sequences.clone());
         let (locks, is_cancelled) = (self.locks.clone(), self.is_cancelled.clone());
         let memory_max = self.shared.statement_bytes_max.saturating_sub(self.nesting.memory);
         // A procedure may have begun another transaction.
         self.set_pipelined(self.is_pipelined);
-        let mut exec =
-            Exec::new(self, database, environment, params, sequences, locks, is_cancelled, memory_max);
-        for (position, (_, rows)) in
-            environment.frame.transitions.iter().flat_map(|all| &all.tables).enumerate()
-        {
-            exec.share_rows(TransitionTables::id(position), rows.clone());
-        }
-        exec
+        Exec::new(self, database, environment, params, sequences, locks, is_cancelled, memory_max)
     }
 }
 

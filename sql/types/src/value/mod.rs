@@ -53,7 +53,10 @@ use std::sync::Arc;
 pub const DAY: i64 = 86_400_000_000;
 
 /// A value. The exact type of an integer or a text is known from its context.
+///
+/// Its tag takes a whole word, so that a value is moved as three words rather than in unaligned pieces.
 #[derive(Debug, Clone, PartialEq)]
+#[repr(u64)]
 pub enum Value {
     /// NULL.
     Null,
@@ -96,6 +99,8 @@ pub enum Value {
     /// Of a multirange type.
     Multirange(Arc<[Range]>),
 }
+
+const _: () = assert!(size_of::<Option<Value>>() == 24);
 
 /// A row.
 pub type Row = Vec<Value>;

@@ -1,4 +1,4 @@
-//! The operations that the coordinator may execute without a future. See [`Transaction`](trandb_api::txn::Transaction).
+//! The operations that the coordinator or the reader of an autocommit query may execute without a future. See [`Transaction`](trandb_api::txn::Transaction).
 
 use super::KvTransaction;
 use bytes::Bytes;
@@ -22,18 +22,30 @@ impl KvTransaction {
         mode: ReadMode,
         visit: VisitValue<'_>,
     ) -> Option<()> {
-        if is_reference(keyspace) || !self.begin_local(mode) {
+        if is_reference(keyspace) {
             return None;
         }
         let noted = keys.clone();
-        self.coordinator.as_mut()?.read_local(keyspace, &mut keys, mode, visit)?;
+        if let Some(query) = self.query.as_mut().filter(|_| mode == ReadMode::Snapshot) {
+            query.read_local(keyspace, &mut keys, visit)?;
+        } else {
+            self.begin_local(mode)
+                .then_some(self.coordinator.as_mut()?)?
+                .read_local(keyspace, &mut keys, mode, visit)?;
+        }
         self.note_keys(keyspace, noted);
         Some(())
     }
 
     /// The range has its [stored end](trandb_sql_catalog::store::stored_end), and is read at the statement's snapshot.
     pub(crate) fn scan_local(&mut self, range: &Range, is_reverse: bool) -> Option<PackedEntries> {
-        if is_reference(&range.keyspace) || !self.begin_local(range.read_mode) {
+        if is_reference(&range.keyspace) {
+            return None;
+        }
+        if let Some(query) = &mut self.query {
+            return query.scan_local(range, is_reverse).inspect(|_| self.note_range(range));
+        }
+        if !self.begin_local(range.read_mode) {
             return None;
         }
         let (page, at) = self.coordinator.as_mut()?.scan_local(range, is_reverse)?;

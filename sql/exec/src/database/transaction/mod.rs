@@ -19,7 +19,7 @@ use crate::database::reference::KeyspaceCopy;
 use crate::lazy::LazyMap;
 use bytes::Bytes;
 use snapshots::{Snapshots, StatementSnapshot};
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use tokens::TokenRead;
 use trandb_api::txn::{self, BeginOptions, CommitCondition, Control, Transaction};
 use trandb_api::{Timestamp, TxnId};
@@ -121,7 +121,8 @@ impl KvTransaction {
 
     /// Begins a transaction.
     pub async fn begin(database: Arc<dyn Database>, begin: Begin) -> Result<Self> {
-        if !begin.is_failed && database.keyspace_id(CATALOG).is_none() {
+        static CATALOG_NAME: LazyLock<KeyspaceName> = LazyLock::new(|| CATALOG.into());
+        if !begin.is_failed && database.keyspace_id(&CATALOG_NAME).is_none() {
             database.create_catalog().await?;
         }
         let mut new = Self::new(database, begin);
@@ -412,6 +413,11 @@ impl KvTransaction {
             self.note_scan(keyspace, at);
         }
         Ok(())
+    }
+
+    /// The keyspaces that it has scanned, also in part.
+    pub(crate) fn scanned_keyspaces(&self) -> impl Iterator<Item = &KeyspaceName> {
+        self.first_scans.keys().chain(self.token_scans.iter().map(|((keyspace, _), _)| keyspace))
     }
 
     /// Fails if it has scanned a table's rows or indexes, and another transaction has written to the table since.

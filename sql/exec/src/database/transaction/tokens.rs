@@ -61,7 +61,11 @@ impl KvTransaction {
         Ok(())
     }
 
+    #[inline]
     pub(crate) fn end_token_read(&mut self) {
+        if self.pinned.is_empty() && self.token_read.is_none() {
+            return;
+        }
         self.pinned.clear();
         let Some(read) = self.token_read.take() else { return };
         let Some(at) = read.reader.read_at() else { return };

@@ -159,6 +159,11 @@ impl SqlTransaction {
         Box::pin(self.destinations.kv.observe(keyspace))
     }
 
+    /// The keyspaces that it has scanned, also in part.
+    pub fn scanned_keyspaces(&self) -> impl Iterator<Item = &KeyspaceName> {
+        self.destinations.kv.scanned_keyspaces()
+    }
+
     /// Fails if it has scanned a table's rows or indexes, and another transaction has written to the table since. Writers must be locked out.
     pub fn forbid_writes<'a>(
         &'a mut self,

@@ -5,7 +5,7 @@
 use super::SqlTransaction;
 use bytes::Bytes;
 use trandb_sql_catalog::store::{
-    CATALOG, KeyspaceName, Lock, LockMode, PackedEntries, Range, ReadMode, stored_range,
+    CATALOG, KeyspaceName, Lock, LockMode, PackedEntries, Range, ReadMode, stored_end,
 };
 
 impl SqlTransaction {
@@ -29,9 +29,20 @@ impl SqlTransaction {
         keyspace: &KeyspaceName,
         keys: impl ExactSizeIterator<Item = &'k [u8]> + Clone,
         mode: ReadMode,
+        visit: impl FnMut(&'k [u8], Option<&[u8]>),
+    ) -> Option<()> {
+        self.visit_local((keyspace, keys), mode, false, visit)
+    }
+
+    /// The same. Keys that a scan of an index has found need no record of their own: [`Self::forbid_writes`] covers all rows of its table.
+    pub(crate) fn visit_local<'k>(
+        &mut self,
+        (keyspace, keys): (&KeyspaceName, impl ExactSizeIterator<Item = &'k [u8]> + Clone),
+        mode: ReadMode,
+        are_scanned: bool,
         mut visit: impl FnMut(&'k [u8], Option<&[u8]>),
     ) -> Option<()> {
-        let is_tracked = self.tracks_reads(keyspace, mode);
+        let is_tracked = !are_scanned && self.tracks_reads(keyspace, mode);
         if !self.is_in_cluster(keyspace, mode)
             || keys.clone().any(|key| self.buffer_position(keyspace, key).is_some())
             || is_tracked && !self.point_reads.has_room_for(keys.len())
@@ -54,9 +65,11 @@ impl SqlTransaction {
         read
     }
 
-    /// [`Self::scan`] or [`Self::scan_reverse`] at the statement's snapshot.
-    pub(crate) fn scan_local(&mut self, range: Range, is_reverse: bool) -> Option<PackedEntries> {
-        let range = stored_range(range);
+    /// [`Self::scan`] or [`Self::scan_reverse`] at the statement's snapshot. An open range gets its stored end.
+    pub(crate) fn scan_local(&mut self, range: &mut Range, is_reverse: bool) -> Option<PackedEntries> {
+        if range.end.is_none() {
+            range.end = stored_end(range);
+        }
         if range.read_mode != ReadMode::Snapshot
             || !self.is_in_cluster(&range.keyspace, range.read_mode)
             || self.has_buffered(&range.keyspace)
@@ -65,7 +78,7 @@ impl SqlTransaction {
         }
         self.destinations
             .kv
-            .scan_local(&range, is_reverse)
+            .scan_local(range, is_reverse)
             .filter(|_| self.is_read_checked(&range.keyspace, range.read_mode))
     }
 

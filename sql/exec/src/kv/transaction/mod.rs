@@ -26,6 +26,7 @@ pub use definitions::Definitions;
 pub use temporary_rows::TemporaryRows;
 pub use views::CursorView;
 
+use super::FlatRows;
 use crate::database::{Database, KvTransaction};
 use crate::lazy::{LazyMap, LazySet};
 use crate::locks::{Locks, TransactionLocks};
@@ -92,6 +93,8 @@ pub struct SqlTransaction {
     bytes: usize,
     /// The allocation in which statements build the keys that they only look up.
     pub(crate) spare_key: KeyBuilder,
+    /// The same for the rows that they only pass on.
+    pub(crate) spare_rows: FlatRows,
     /// The first inserted keys, to report a duplicate if another transaction has inserted one of them too.
     new: Vec<(Key, DuplicateError)>,
     /// See [`Self::has_one_statement`].
@@ -142,6 +145,7 @@ impl SqlTransaction {
             first_new: None,
             bytes: 0,
             spare_key: KeyBuilder::default(),
+            spare_rows: FlatRows::default(),
             new: Vec::new(),
             has_one_statement: false,
             written: LazySet::default(),
@@ -237,7 +241,7 @@ impl SqlTransaction {
     /// entry that is about to be written. None if the caller should choose any key, as in a bulk load.
     pub fn keys_beside_writes(
         &mut self,
-        keyspace: &str,
+        keyspace: &KeyspaceName,
         entry: impl FnOnce() -> Option<Key>,
     ) -> Option<KeyFilter> {
         let database = self.destinations.kv.database();

@@ -97,8 +97,16 @@ pub struct Views {
 
 impl Views {
     /// Begins or ends the innermost statement.
+    #[inline]
     pub fn reset(&mut self) {
-        self.current = View { snapshot: self.current.snapshot, ..View::default() };
+        let view = &mut self.current;
+        if view.images.is_empty() && view.pending.is_empty() && view.keyspaces.is_none() {
+            (view.reads_nothing, view.reads_one_key, view.hides_own_writes, view.shows_writes) =
+                Default::default();
+            (view.definitions, view.snapshot_catalog) = (None, None);
+        } else {
+            *view = View { snapshot: view.snapshot, ..View::default() };
+        }
     }
 
     pub(super) fn enter(&mut self, store: &mut Destinations) {

@@ -3,16 +3,18 @@
 //! The request carries the scan's filter, which includes the table's policies. So it locks, and waits for, only rows that the scan returns.
 
 use super::large::read_locked;
-use crate::operators::keys::{Keys, keys_of};
+use super::write::own_version;
+use crate::operators::keys::{Keys, build_key, keys_of};
 use crate::operators::pushdown::row_filter;
-use crate::operators::{Exec, NO_OUTER, Outer, key_of, place_of, table_access};
+use crate::operators::{Exec, NO_OUTER, Outer, place_of, table_access};
 use bytes::Bytes;
 use std::slice::from_ref;
 use std::time::Duration;
+use trandb_sql_catalog::encoding::KeyBuilder;
 use trandb_sql_catalog::row_patch::RowPatch;
 use trandb_sql_catalog::store::{LockMode, LockRequest, LockResult, ReadMode};
 use trandb_sql_catalog::stored::StoredRow;
-use trandb_sql_expr::plan::{Expr, KeyValues, LockWait, Scan};
+use trandb_sql_expr::plan::{Expr, KeyValues, LockWait, LockedTable, Scan, TargetKind};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::Row;
 
@@ -123,10 +125,12 @@ pub(super) async fn lock_by_key(
     let began = exec.measuring_time();
     let tries_latest = !exec.store.has_single_snapshot() && scan.facts().reads_one_key && is_only_read;
     let keyspace = &scan.table.rows.keyspace;
-    let key = match tries_latest && (scan.facts().tests_only_key || is_by_primary_key(scan)) {
-        true => key_of(scan, &NO_OUTER, exec).await?,
-        false => None,
-    };
+    let mut key = KeyBuilder::default();
+    let has_key = tries_latest
+        && scan.facts().finds_one_entry
+        && (scan.facts().tests_only_key || is_by_primary_key(scan))
+        && build_key((&scan.access, &scan.facts().parts), &[], &NO_OUTER, &mut key, exec)?;
+    let key = has_key.then(|| key.finish());
     let is_filtered_here =
         |key: &Bytes| scan.facts().tests_only_key || !exec.database.is_remote(keyspace, from_ref(key));
     let (key, locked) = if let Some(key) = key.filter(is_filtered_here) {
@@ -174,4 +178,29 @@ pub(super) async fn lock_by_key(
         });
     }
     Ok(Some(result))
+}
+
+/// The row of `SELECT … FOR UPDATE` by primary key, if it exists. None if the statement has to run its plan.
+pub(in crate::operators) async fn lock_result_row(
+    scan: &Scan,
+    locked: &LockedTable,
+    exec: &mut Exec<'_>,
+) -> Result<Option<Option<Row>>> {
+    let applies = !exec.store.has_single_snapshot()
+        && (locked.wait, locked.target) == (LockWait::Wait, TargetKind::Table)
+        && locked.mode != LockMode::KeyShare
+        && locked.table.id == scan.table.id
+        && scan.reader.is_none()
+        && scan.has_version
+        && scan.facts().reads_one_key
+        && is_by_primary_key(scan);
+    if !applies {
+        return Ok(None);
+    }
+    let Some(found) = lock_by_key((scan, None), locked.mode, true, exec).await? else { return Ok(None) };
+    let Some(KeyedRow { found, row, .. }) = found else { return Ok(Some(None)) };
+    if row.version.xmin() != own_version(exec).xmin() {
+        exec.store.0.transaction_locks().note_unchanged_row(&scan.table.rows.keyspace, &row.key);
+    }
+    Ok(Some(Some(found)))
 }

@@ -179,7 +179,7 @@ pub fn columns(table: &Table, ids: &[u32], row: &[Value]) -> Row {
 }
 
 fn is_disabled(table: &Table, key: &ForeignKey, exec: &Exec<'_>) -> bool {
-    table.disabled_foreign_keys.contains(&key.id) || exec.is_replica()
+    table.disabled_foreign_keys.contains(&key.id) || exec.environment.is_replica
 }
 
 /// Queues the checks of the foreign keys that a row has new values for.

@@ -22,8 +22,9 @@ const EVENTS: [TriggerEvent; 3] = [TriggerEvent::Insert, TriggerEvent::Update, T
 pub fn run<'f>(change: &'f Change, exec: &'f mut Exec<'_>) -> BoxFuture<'f, Result<Changed>> {
     boxed(|| async move {
         begin(change.has_overlap, exec);
-        let done = run_rows(Part::new(change, None, exec), exec).await;
-        finish(done, exec).await
+        let mut part = Part::new(change, None, exec);
+        let done = run_rows(&mut part, exec).await;
+        finish(done, exec).await.map(|()| part.changed)
     })
 }
 
@@ -50,7 +51,8 @@ async fn run_late_ctes(plan: &Plan, exec: &mut Exec<'_>) -> Result<()> {
 
 /// Runs one of the changes of a statement. Its foreign keys and `AFTER` triggers wait for the end of the statement.
 pub(crate) async fn run_part(change: &Change, exec: &mut Exec<'_>) -> Result<Changed> {
-    run_rows(Part { is_whole_statement: false, ..Part::new(change, None, exec) }, exec).await
+    let mut part = Part { is_whole_statement: false, ..Part::new(change, None, exec) };
+    run_rows(&mut part, exec).await.map(|()| part.changed)
 }
 
 /// Inserts a batch of `COPY FROM`, and returns the number of rows. All batches are one statement, whose state is `written`.
@@ -65,9 +67,8 @@ pub fn run_copy_batch<'f>(
         exec.charge(written.queued_bytes())?;
         exec.scratch = written.scratch.take();
         exec.written = Some(std::mem::take(written));
-        let done = run_rows(Part { incoming, ..Part::new(change, condition, exec) }, exec)
-            .await
-            .map(|changed| changed.count);
+        let mut part = Part { incoming, ..Part::new(change, condition, exec) };
+        let done = run_rows(&mut part, exec).await.map(|()| part.changed.count);
         if is_last || done.is_err() {
             return finish(done, exec).await;
         }
@@ -81,13 +82,16 @@ pub fn run_copy_batch<'f>(
 }
 
 /// Changes the rows, between the statement triggers.
-async fn run_rows(mut part: Part<'_>, exec: &mut Exec<'_>) -> Result<Changed> {
+async fn run_rows(part: &mut Part<'_>, exec: &mut Exec<'_>) -> Result<()> {
     let change = part.change;
     // As in PostgreSQL, the statement fails even if it matches no row.
     for (event, operation) in
         [(TriggerEvent::Update, Operation::Update), (TriggerEvent::Delete, Operation::Delete)]
     {
-        if change.target == TargetKind::Table && change.performs(event) {
+        if exec.environment.catalog.access.publications > 0
+            && change.target == TargetKind::Table
+            && change.performs(event)
+        {
             part.writer.members.root.require_replica_identity(operation, &exec.environment.catalog)?;
         }
     }
@@ -100,13 +104,13 @@ async fn run_rows(mut part: Part<'_>, exec: &mut Exec<'_>) -> Result<Changed> {
     }
     match &change.kind {
         ChangeKind::Insert { source, places, defaults, conflict } => {
-            insert::insert(&mut part, source, (places, defaults), conflict.as_ref(), exec).await?
+            insert::insert(part, source, (places, defaults), conflict.as_ref(), exec).await?
         }
         ChangeKind::Update { found, condition, assignments } => {
             part.update_all(found, condition.as_ref(), assignments, exec).await?
         }
         ChangeKind::Merge { found, condition, clauses } => {
-            Box::pin(merge::merge(&mut part, found, condition, clauses, exec)).await?
+            Box::pin(merge::merge(part, found, condition, clauses, exec)).await?
         }
         ChangeKind::Delete { found, condition } => part.delete_all(found, condition.as_ref(), exec).await?,
     }
@@ -116,5 +120,5 @@ async fn run_rows(mut part: Part<'_>, exec: &mut Exec<'_>) -> Result<Changed> {
     if change.facts().has_late_ctes {
         run_late_ctes(change.source(), exec).await?;
     }
-    Ok(part.changed)
+    Ok(())
 }

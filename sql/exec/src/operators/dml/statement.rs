@@ -162,11 +162,6 @@ impl Exec<'_> {
     pub(super) fn nested_rewrites(&mut self) -> u64 {
         self.environment.deferred.rewrites().wrapping_sub(self.pending().rewrites)
     }
-
-    /// Whether `session_replication_role` disables ordinary triggers and foreign keys.
-    pub(super) fn is_replica(&self) -> bool {
-        self.environment.settings.get("session_replication_role").is_some_and(|role| role == "replica")
-    }
 }
 
 pub(super) fn begin(has_overlap: bool, exec: &mut Exec<'_>) {

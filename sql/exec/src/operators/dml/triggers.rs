@@ -164,7 +164,7 @@ impl Firing {
         let (table, trigger) = (member.table(), &member.table().triggers[position]);
         let needs_column = event == TriggerEvent::Update && !trigger.columns.is_empty();
         if !trigger.events.contains(&event)
-            || !trigger.is_enabled(exec.is_replica())
+            || !trigger.is_enabled(exec.environment.is_replica)
             || needs_column && !trigger.columns.iter().any(|column| self.updates(member, *column))
         {
             return Ok(None);

@@ -23,6 +23,11 @@ use trandb_sql_types::value::{Row, Value, to_text};
 /// The columns of a row that were decoded, and its stored form.
 pub(super) type Patched<'a> = (&'a RowPatch, Bytes);
 
+/// Whether an update is known to change no column of an index or a foreign key.
+pub(super) fn keeps_keys(patched: Option<&Patched<'_>>) -> bool {
+    patched.is_some_and(|(patch, _)| patch.keeps_keys)
+}
+
 /// Computes the generated columns, and the hidden ones of indexes.
 pub(in crate::operators) async fn generate(rules: &Rules, row: &mut Row, exec: &mut Exec<'_>) -> Result<()> {
     for (place, expr) in &rules.generated {
@@ -292,7 +297,8 @@ pub(super) async fn update(
     exec: &mut Exec<'_>,
 ) -> Result<()> {
     let is_kept = |index: &Index| are_identical(table, index.needs(), &before.values, row);
-    let key = if is_kept(&table.rows) { before.key.clone() } else { row_key(table, row) };
+    let key =
+        if patched.is_some() || is_kept(&table.rows) { before.key.clone() } else { row_key(table, row) };
     let version = before.version.updated_by(own_version(exec), &before.key);
     let salt = || Some(large::salt(table, &key, exec));
     let Encoded { row: value, mut writes } = match patched {
@@ -309,6 +315,9 @@ pub(super) async fn update(
         exec.store.put(&table.rows.keyspace, before.key.clone(), None, None).await?;
     }
     let duplicate_error = is_moved.then(|| duplicate_key_error(table, None, &Arc::from(row)));
+    if table.indexes.is_empty() || keeps_keys(patched) {
+        return exec.store.put(&table.rows.keyspace, key, Some(value), duplicate_error).await;
+    }
     exec.store.put(&table.rows.keyspace, key.clone(), Some(value), duplicate_error).await?;
     for (place, index) in table.indexes.iter().enumerate() {
         if !is_moved && is_kept(index) {

@@ -195,6 +195,10 @@ impl<'a> Writer<'a> {
             write::update(table, &old.row, (&row, self.patched.as_ref()), exec).await?;
             exec.count_events(table, Event::Update, 1);
             exec.count_rewrite();
+            if write::keeps_keys(self.patched.as_ref()) {
+                note_written(table, &row, exec);
+                return Ok(Some((member, row)));
+            }
             references::note_parent(&member, &old.row.values, Some((&member, &row)), exec);
             note_new_row(table, Some(&old.row.values), &row, exec).await?;
             self.firing.after_row(&member, Some(&old.row.values), Some(&row), exec).await?;
@@ -325,12 +329,14 @@ fn touch(table: &Table, row: &[Value], exec: &mut Exec<'_>) {
     }
 }
 
+fn note_written(table: &Arc<Table>, row: &Row, exec: &mut Exec<'_>) {
+    touch(table, row, exec);
+    WRITE_OBSERVERS.iter().for_each(|observer| observer.row_written(table, row, exec));
+}
+
 /// Queues the checks of a row that was written.
 async fn note_new_row(table: &Arc<Table>, old: Option<&Row>, row: &Row, exec: &mut Exec<'_>) -> Result<()> {
-    for row in old.into_iter().chain([row]) {
-        touch(table, row, exec);
-        WRITE_OBSERVERS.iter().for_each(|observer| observer.row_written(table, row, exec));
-    }
+    old.into_iter().chain([row]).for_each(|row| note_written(table, row, exec));
     if let Some(checks) = table_access(table).queue_checks(table, old, row, exec) {
         checks.await?;
     }

@@ -111,6 +111,26 @@ struct Right {
     bytes: usize,
 }
 
+/// Whether a row that an index has found matches in all keys, of which the index may have only some.
+pub(super) fn has_equal_keys(
+    join: &Join,
+    (left, right): (&Row, &Row),
+    outer: &Outer,
+    exec: &Exec<'_>,
+) -> Result<bool> {
+    let is_by_box = join.lookup.as_ref().is_some_and(|lookup| lookup.access.spatial.is_some());
+    if !is_by_box && matches!(&join.keys[..], [(key, _)] if is_exact(key.ty)) {
+        return Ok(true);
+    }
+    for (of_left, of_right) in &join.keys {
+        let values = [exec.value(of_left, left, outer)?, exec.value(of_right, right, outer)?];
+        if values[0].is_null() || !equal(&values[..1], &values[1..]) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
+}
+
 impl<'p> JoinState<'p> {
     pub(super) fn new(join: &'p Join, outer: Outer) -> Self {
         let left = Left::Plan(Operator::new(&join.left, outer.clone()));
@@ -134,21 +154,6 @@ impl<'p> JoinState<'p> {
             runtime_filters: Vec::new(),
             sent: None,
         }
-    }
-
-    /// Whether a row that an index has found matches in all keys, of which the index may have only some.
-    fn has_equal_keys(&self, left: &Row, right: &Row, exec: &Exec<'_>) -> Result<bool> {
-        let is_by_box = self.join.lookup.as_ref().is_some_and(|lookup| lookup.access.spatial.is_some());
-        if !is_by_box && matches!(&self.join.keys[..], [(key, _)] if is_exact(key.ty)) {
-            return Ok(true);
-        }
-        for (of_left, of_right) in &self.join.keys {
-            let values = [exec.value(of_left, left, &self.outer)?, exec.value(of_right, right, &self.outer)?];
-            if values[0].is_null() || !equal(&values[..1], &values[1..]) {
-                return Ok(false);
-            }
-        }
-        Ok(true)
     }
 
     /// Reads the right rows, or splits both sides if these are too many.
@@ -355,7 +360,7 @@ impl<'p> JoinState<'p> {
                 return Ok(tried);
             };
             current.tried += 1;
-            if place.is_none() && !self.has_equal_keys(&current.left, other, exec)? {
+            if place.is_none() && !has_equal_keys(self.join, (&current.left, other), &self.outer, exec)? {
                 continue;
             }
             spend((current.left.len() + other.len()) * STEP)?;

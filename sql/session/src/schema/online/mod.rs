@@ -199,7 +199,7 @@ async fn build_staged(
         session.acting = outer;
 
         session.begin(Some(Isolation::ReadCommitted), Some(false), true, None).await?;
-        session.begin_statement().await?;
+        session.begin_statement();
         let shared = session.shared.clone();
         let mut schema = open_schema(session, &shared, &environment, Catalog::clone(after))?;
         schema.writers = Writers::Enforcing;

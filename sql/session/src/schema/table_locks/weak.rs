@@ -9,10 +9,12 @@ use crate::planning::table_uses::{UseCollector, Uses, uses_of_plan};
 use crate::planning::{Planned, Plans};
 use crate::schema::catalog_steps::CatalogSteps;
 use crate::{Open, Session};
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use trandb_api::fault::{Planted, is_planted};
 use trandb_sql_catalog::definitions::{Catalog, ObjectId, TEMPORARY, TableLocks};
+use trandb_sql_catalog::privileges::Authority;
 use trandb_sql_catalog::store::{Begin, CATALOG, Lock, LockMode as KeyMode, LockTarget};
 use trandb_sql_exec::kv::{Definitions, Feature};
 use trandb_sql_exec::locks::{
@@ -85,22 +87,31 @@ pub(super) async fn wait_for_holder(
     evict(CatalogSteps::of(session), token).await
 }
 
-/// Takes the weak locks of a plan, and has its reads checked against its definitions. Returns whether the statement must start again,
-/// because its catalog is outdated.
+/// Has the reads of a plan checked against its definitions, and returns the weak locks that it needs.
+#[inline]
+pub(crate) fn rely_on_planned<'p>(
+    session: &mut Session,
+    (plans, planned): (&'p Plans, &Arc<Planned>),
+    catalog: &Catalog,
+    users: Arc<Authority>,
+) -> Cow<'p, [(ObjectId, LockMode)]> {
+    let (generic, objects) = plans.uses(catalog);
+    rely_on_with(session, objects.clone(), users);
+    match Arc::ptr_eq(planned, &plans.generic) {
+        true => generic[..].into(),
+        false => uses_of_plan(planned, &plans.summary.named, catalog).into(),
+    }
+}
+
+/// The same, and takes the locks. Returns whether the statement must start again, because its catalog is outdated.
 pub(crate) async fn use_planned(
     session: &mut Session,
     plans: &Plans,
     planned: &Arc<Planned>,
     catalog: &Catalog,
 ) -> Result<bool> {
-    let (generic, objects) = plans.uses(catalog);
-    rely_on(session, objects.clone());
-    let wait = Wait::of(session);
-    if Arc::ptr_eq(planned, &plans.generic) {
-        use_tables(session, generic, wait).await
-    } else {
-        use_tables(session, &uses_of_plan(planned, &plans.summary.named, catalog), wait).await
-    }
+    let uses = rely_on_planned(session, (plans, planned), catalog, session.shared.database.authority());
+    use_tables(session, &uses, Wait::of(session)).await
 }
 
 /// Does the same as [`use_planned`] for a query or a change that has no cached plan. `named` are the objects that its binder has found.
@@ -120,8 +131,11 @@ pub async fn use_bound(
 
 /// Has the reads of the running statement checked against the definitions of these objects.
 pub(crate) fn rely_on(session: &mut Session, objects: Arc<[ObjectId]>) {
+    rely_on_with(session, objects, session.shared.database.authority());
+}
+
+fn rely_on_with(session: &mut Session, objects: Arc<[ObjectId]>, users: Arc<Authority>) {
     let shares_catalog = session.nesting.shared_catalog.is_some();
-    let users = session.shared.database.authority();
     let Open { store, written_by, .. } = session.transaction();
     let of_caller = store.views.current.definitions.take().filter(|_| shares_catalog);
     // A historical read has loaded the catalog of its snapshot.
@@ -159,6 +173,12 @@ pub(crate) async fn lock_written_tables(session: &mut Session) -> Result<()> {
 }
 
 impl Session {
+    #[inline]
+    pub(crate) fn holds_weak_locks(&mut self, uses: &[(ObjectId, LockMode)]) -> bool {
+        let held = &self.held_tables().weak;
+        uses.iter().all(|(table, mode)| held.has(*table, *mode))
+    }
+
     /// The table locks of its transaction, or of the statements that it has parsed for the next one.
     fn held_tables(&mut self) -> &mut HeldTables {
         self.open.as_mut().map_or(&mut self.parse_locks, |open| &mut open.store.locks.tables)
@@ -166,7 +186,7 @@ impl Session {
 }
 
 /// Takes weak locks. Returns whether it has taken one under a later catalog than that of the transaction.
-pub(super) async fn use_tables(
+pub(crate) async fn use_tables(
     session: &mut Session,
     uses: &[(ObjectId, LockMode)],
     wait: Wait,
@@ -202,8 +222,7 @@ pub(crate) async fn take_weak_locks(
     uses: &[(ObjectId, LockMode)],
     mut wait: Wait,
 ) -> Result<Option<i64>> {
-    let held = &session.held_tables().weak;
-    if uses.iter().all(|(table, mode)| held.has(*table, *mode)) {
+    if session.holds_weak_locks(uses) {
         return Ok(None);
     }
     // A standby has no locks, and so none to wait for.

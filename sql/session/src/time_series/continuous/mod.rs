@@ -89,7 +89,8 @@ async fn commit_and_refresh(session: &mut Session, refresh: Refresh) -> Result<(
         done = refresh.run(session).await;
     }
     session.begin(Some(modes.isolation), Some(modes.read_only), true, None).await?;
-    done.and(session.begin_statement().await)
+    session.begin_statement();
+    done
 }
 
 /// `CREATE MATERIALIZED VIEW … WITH DATA` for a continuous aggregate.

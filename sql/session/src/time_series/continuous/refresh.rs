@@ -57,7 +57,7 @@ pub(crate) async fn recompute_buckets(
     for times in buckets {
         let mut refresh = Refresh::new(id, Some(times), true);
         while let Some(window) = refresh.window.take() {
-            session.begin_statement().await?;
+            session.begin_statement();
             refresh.recompute(table, window, &mut state, session).await?;
         }
     }
@@ -142,7 +142,7 @@ impl Refresh {
         let mut state = LockedState::lock(continuous, &mut session.transaction().store).await?;
         let catalog = session.statement_catalog().await?;
         session.transaction().catalog = catalog.clone();
-        session.begin_statement().await?;
+        session.begin_statement();
 
         let (table, continuous) = aggregate(self.id, &catalog)?;
         if let Some(source) = catalog.table(continuous.source).filter(|_| self.window.is_some()) {

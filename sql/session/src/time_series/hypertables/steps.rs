@@ -51,7 +51,7 @@ async fn run_chunk_step(session: &mut Session, table: &Table, task: &mut Task) -
     session.check_cancelled()?;
     lock_for_writing(session, table.id).await?;
     let catalog = session.next_catalog().await?;
-    session.begin_statement().await?;
+    session.begin_statement();
 
     let environment = session.environment(catalog);
     let current = chunked_relation(table.id, &environment)?;
