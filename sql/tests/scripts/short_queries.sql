@@ -35,7 +35,10 @@ SELECT id FROM items WHERE shop = 0 AND id < 100 ORDER BY id DESC LIMIT 9;
 SELECT id FROM items WHERE shop = 0 AND price > 4400 ORDER BY id LIMIT 2;
 SELECT id FROM (SELECT id FROM items WHERE shop = 0 ORDER BY id LIMIT 2) AS two LIMIT 5;
 SELECT id FROM (SELECT id FROM items WHERE shop = 0 ORDER BY id LIMIT 5) AS five LIMIT 2;
-SELECT 100 / (id - 9) FROM (SELECT id FROM items WHERE shop = 0 ORDER BY id) AS sorted LIMIT 2;
+-- Rows beyond the limit are not computed. That needs the order of the index, since a sort has its input computed first.
+SET trandb.disabled_rules = '';
+SELECT 100 / (id - 9) FROM items WHERE shop = 0 ORDER BY id LIMIT 2;
+RESET trandb.disabled_rules;
 SELECT id FROM items WHERE shop = 0 ORDER BY id LIMIT 0;
 SELECT i.label, o.name FROM items i JOIN owners o ON o.id = i.owner WHERE i.shop = 1 AND i.id = 4;
 SELECT i.label, o.name FROM items i JOIN owners o ON o.id = i.owner WHERE i.shop = 1 AND i.id = 55;

@@ -144,6 +144,7 @@ fn rows_of_entries<'e>(
     if scan.access.index.is_none() {
         for entry in entries {
             if decode(reader, entry, rows)?.is_none() {
+                exec.store.retract_read(&scan.table.rows.keyspace);
                 return Ok(None);
             }
         }
@@ -161,6 +162,7 @@ fn rows_of_entries<'e>(
     }
     for keys in keys.chunks(KEYS_PER_READ) {
         if read_rows(source, (keys.iter().copied(), are_scanned), rows, exec)?.is_none() {
+            exec.store.retract_read(&scan.access.index_of(&scan.table).keyspace);
             return Ok(None);
         }
     }

@@ -110,6 +110,15 @@ impl KvTransaction {
         }
     }
 
+    /// Forgets the last access to a keyspace and those after it, because they will be repeated.
+    pub(crate) fn retract_accesses(&self, keyspace: &KeyspaceName) {
+        let Some(used) = &self.used_tokens else { return };
+        let mut used = used.0.lock().unwrap_or_else(PoisonError::into_inner);
+        if let Some(last) = used.iter().rposition(|(other, _)| other == keyspace) {
+            used.truncate(last);
+        }
+    }
+
     pub(super) fn note_range(&self, range: &Range) {
         if let Some(used) = &self.used_tokens {
             let prefix = token_prefix(&range.start);

@@ -82,6 +82,12 @@ impl SqlTransaction {
             .filter(|_| self.is_read_checked(&range.keyspace, range.read_mode))
     }
 
+    /// Says that the last local read of a keyspace was of no use. It then counts only once for the prediction of the statement's token.
+    #[cold]
+    pub(crate) fn retract_read(&self, keyspace: &KeyspaceName) {
+        self.destinations.kv.retract_accesses(keyspace);
+    }
+
     /// [`Self::lock`] for one key.
     pub(super) fn lock_local(
         &mut self,
