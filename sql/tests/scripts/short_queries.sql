@@ -38,6 +38,7 @@ SELECT id FROM (SELECT id FROM items WHERE shop = 0 ORDER BY id LIMIT 5) AS five
 -- Rows beyond the limit are not computed. That needs the order of the index, since a sort has its input computed first.
 SET trandb.disabled_rules = '';
 SELECT 100 / (id - 9) FROM items WHERE shop = 0 ORDER BY id LIMIT 2;
+SELECT 100 / (id - 33) FROM items WHERE shop = 0 ORDER BY id LIMIT 9 OFFSET 1;
 RESET trandb.disabled_rules;
 SELECT id FROM items WHERE shop = 0 ORDER BY id LIMIT 0;
 SELECT i.label, o.name FROM items i JOIN owners o ON o.id = i.owner WHERE i.shop = 1 AND i.id = 4;

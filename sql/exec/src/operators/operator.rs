@@ -236,10 +236,10 @@ impl<'p> Operator<'p> {
     }
 
     /// Below a `LIMIT`: announces how many more rows will be requested.
-    fn expect_rows(&mut self, count: usize) {
+    pub(super) fn expect_rows(&mut self, count: usize) {
         match &mut self.state {
             State::Lock(locking) => locking.wanted = Some(count),
-            State::Project(project) => project.input.expect_rows(count),
+            State::Project(project) => project.expect_rows(count),
             State::Singly(input, _) => input.expect_rows(count),
             _ => {}
         }

@@ -14,6 +14,8 @@ use trandb_sql_types::value::{Row, Value};
 pub(super) struct Project<'p> {
     pub(super) input: Operator<'p>,
     pub(super) exprs: &'p [Expr],
+    /// The most rows to compute at once. Those beyond a `LIMIT` must not be computed, because they might fail.
+    batch: usize,
     /// Rows of the input that did not fit into the last batch.
     waiting: std::vec::IntoIter<Row>,
     /// The remaining results of the set-returning functions for the last input row.
@@ -22,7 +24,13 @@ pub(super) struct Project<'p> {
 
 impl<'p> Project<'p> {
     pub(super) fn new(input: Operator<'p>, exprs: &'p [Expr]) -> Self {
-        Self { input, exprs, waiting: Vec::new().into_iter(), expanding: None }
+        Self { input, exprs, batch: BATCH, waiting: Vec::new().into_iter(), expanding: None }
+    }
+
+    /// Announces how many more rows will be requested.
+    pub(super) fn expect_rows(&mut self, count: usize) {
+        self.batch = count.clamp(1, BATCH);
+        self.input.expect_rows(count);
     }
 
     /// Whether it has returned all results for the rows of its input so far.
@@ -45,8 +53,8 @@ impl<'p> Project<'p> {
         let may_wait = self.exprs.iter().any(|expr| expr.needs_database() || expr.has_effects());
         let answers_rows = self.exprs.iter().any(|expr| matches!(expr.kind, Kind::Rows(_)));
         let (mut made, allowance) =
-            (Vec::with_capacity(self.waiting.len().min(BATCH)), exec.batch_allowance());
-        while made.len() < BATCH && allowance.is_left() {
+            (Vec::with_capacity(self.waiting.len().min(self.batch)), exec.batch_allowance());
+        while made.len() < self.batch && allowance.is_left() {
             if let Some(expanding) = &mut self.expanding {
                 match expanding.row()? {
                     Some(row) => made.push(row),
