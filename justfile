@@ -73,10 +73,10 @@ profile WORKLOAD *ARGS:
 compare BASELINE CANDIDATE *ARGS:
     python3 -m tests.bench.compare {{BASELINE}} {{CANDIDATE}} {{ARGS}}
 
-# Profiles the release build, and rewrites the list of functions that the linker places together
-hot-functions *ARGS:
-    cargo build --release -p trandb
-    python3 -m tests.bench.hot_functions {{ARGS}}
+# The profile that guides the release build: `refresh` rewrites it, and `check` reports how much of it still matches
+pgo ACTION *ARGS:
+    python3 -m pip install --quiet --root-user-action=ignore --upgrade --target target/instrumented/python --requirement tests/bench/sql/requirements.txt
+    PYTHONPATH=target/instrumented/python python3 -m tests.bench.pgo {{ACTION}} {{ARGS}}
 
 # Measures one commit, and regenerates docs/benchmarks.md and the README's table (--help lists the sections and options)
 benchmarks *ARGS:

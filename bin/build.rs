@@ -9,22 +9,19 @@ fn git(args: &[&str]) -> Option<String> {
     Some(text.trim().to_owned()).filter(|text| !text.is_empty())
 }
 
-/// Places the functions of ordinary requests together, which saves misses in the processor's caches.
-fn place_hot_functions() {
+/// Lays out the code so that ordinary requests miss less in the processor's caches.
+fn lay_out_code() {
     let variable = |name: &str| std::env::var(name).unwrap_or_default();
-    // Some linkers do not accept the script, and a profile-guided build has an order of its own.
+    // GNU ld does not accept these options. Only this target has another default linker.
     let flags = variable("CARGO_ENCODED_RUSTFLAGS");
-    let is_custom = ["fuse-ld", "linker", "profile-"].iter().any(|flag| flags.contains(flag));
-    let is_wanted = variable("TRANDB_HOT_FUNCTIONS") != "off";
-    println!("cargo::rerun-if-env-changed=TRANDB_HOT_FUNCTIONS");
-    let is_tested = variable("TARGET") == "x86_64-unknown-linux-gnu";
-    let is_default_linker = !is_custom && variable("RUSTC_LINKER").is_empty();
-    if variable("PROFILE") == "release" && is_wanted && is_tested && is_default_linker {
-        println!(
-            "cargo::rustc-link-arg-bin=trandb-node=-T{}/hot-functions.ld",
-            variable("CARGO_MANIFEST_DIR")
-        );
-        println!("cargo::rerun-if-changed=hot-functions.ld");
+    let is_default_linker =
+        !flags.contains("fuse-ld") && !flags.contains("linker") && variable("RUSTC_LINKER").is_empty();
+    if variable("PROFILE") == "release"
+        && variable("TARGET") == "x86_64-unknown-linux-gnu"
+        && is_default_linker
+    {
+        // The functions that are hot in the profile stay together.
+        println!("cargo::rustc-link-arg-bin=trandb-node=-Wl,-z,keep-text-section-prefix");
         // Each crate has its own copy of a generic function, and the linker folds identical ones.
         println!("cargo::rustc-link-arg-bin=trandb-node=-Wl,--icf=all");
     }
@@ -33,7 +30,7 @@ fn place_hot_functions() {
 fn main() {
     if std::env::var("CARGO_CFG_TARGET_OS").is_ok_and(|system| system == "linux") {
         println!("cargo::rustc-link-arg-bin=trandb-node=-Wl,-z,max-page-size=0x200000");
-        place_hot_functions();
+        lay_out_code();
     }
     // A build without git, in a container say, can name the commit itself.
     let commit = std::env::var("TRANDB_COMMIT").ok().or_else(|| git(&["rev-parse", "--short=12", "HEAD"]));

@@ -20,11 +20,7 @@ jobs:
           persist-credentials: false
       - name: Check that the tag matches the version
         run: grep -Fx "version = \"${GITHUB_REF_NAME#v}\"" Cargo.toml
-      - name: Install pgbench for the profile-guided build
-        run: |
-          git config --global --add safe.directory "$GITHUB_WORKSPACE"
-          apt-get update -qq
-          apt-get install -y -qq --no-install-recommends postgresql
+      - run: git config --global --add safe.directory "$GITHUB_WORKSPACE"
       - run: deploy/packaging/dist
       - run: deploy/packaging/try
       - uses: actions/upload-artifact@v4

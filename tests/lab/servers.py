@@ -54,7 +54,8 @@ class Cluster(Server):
             self.flags += ["--admin-password-file", str(self.password_file)]
         variables = {**os.environ, **(environment or {})}
         self.nodes = [Node(program, self.folder / f"node{nth}", port, variables, password) for nth, port in enumerate(self.native)]
-        self.callback(self.kill)
+        # An instrumented node writes its counts only when it exits by itself.
+        self.callback(self.stop if "LLVM_PROFILE_FILE" in variables else self.kill)
 
     def _select(self, nodes: Sequence[int]) -> list[Node]:
         return [self.nodes[nth] for nth in nodes] or self.nodes
@@ -69,6 +70,13 @@ class Cluster(Server):
     def kill(self, *nodes: int) -> None:
         for node in self._select(nodes):
             node.kill()
+
+    def stop(self) -> None:
+        running = [node.process for node in self.nodes if node.is_running()]
+        for process in running:
+            process.terminate()
+        for process in running:
+            process.wait()
 
     def running(self) -> list[int]:
         return [nth for nth, node in enumerate(self.nodes) if node.is_running()]
