@@ -54,8 +54,10 @@ class Cluster(Server):
             self.flags += ["--admin-password-file", str(self.password_file)]
         variables = {**os.environ, **(environment or {})}
         self.nodes = [Node(program, self.folder / f"node{nth}", port, variables, password) for nth, port in enumerate(self.native)]
+        self.callback(self.kill)
         # An instrumented node writes its counts only when it exits by itself.
-        self.callback(self.stop if "LLVM_PROFILE_FILE" in variables else self.kill)
+        if "LLVM_PROFILE_FILE" in variables:
+            self.callback(self.stop)
 
     def _select(self, nodes: Sequence[int]) -> list[Node]:
         return [self.nodes[nth] for nth in nodes] or self.nodes
@@ -76,7 +78,7 @@ class Cluster(Server):
         for process in running:
             process.terminate()
         for process in running:
-            process.wait()
+            process.wait(self.ready_seconds)
 
     def running(self) -> list[int]:
         return [nth for nth, node in enumerate(self.nodes) if node.is_running()]
