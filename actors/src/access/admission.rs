@@ -2,6 +2,7 @@
 
 use super::{Admission, Auditor, Authorizer};
 use crate::context::LimitSubject;
+use crate::context::Routes;
 use crate::kv::{pause_after, refuse_all};
 use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
@@ -381,12 +382,11 @@ impl Admission<'_> {
     #[inline]
     pub(crate) fn local_route(
         self,
-        name: &KeyspaceName,
+        (routes, name): (&Routes, &KeyspaceName),
         locks: bool,
         context: &RequestContext,
         is_usable: impl FnOnce(KeyspaceId, &Arc<RoutingTable>) -> bool,
     ) -> Option<Route> {
-        let routes = self.context.routes.borrow();
         let route @ (keyspace, _) = routes.route(name)?;
         let is_admitted = keyspace.compression() == Compression::None
             && is_usable(keyspace, &routes.table)

@@ -274,6 +274,12 @@ impl NodeContext {
         wanted_ms.min(self.config.storage.history_ms)
     }
 
+    /// [`Self::admit`] for one value, while no other node lacks memory or disk space.
+    #[inline]
+    pub(crate) fn admit_at_once(&self, bytes: usize) -> bool {
+        !self.disk.load.is_full() && self.disk.load.admit(bytes) && self.budgets.memory.admit(1, bytes)
+    }
+
     /// Admits `count` values with a total size of `bytes` to a partition. `keyspace` is set if they all belong to one.
     ///
     /// # Errors

@@ -34,7 +34,8 @@ impl Database {
         if !self.kv.principal.is_sql() || context.trace.is_some_and(|trace| trace.sampled) {
             return None;
         }
-        Admission::of(&self.kv).local_route(name, false, context, |keyspace, table| {
+        let routes = self.kv.context.routes.borrow();
+        Admission::of(&self.kv).local_route((&routes, name), false, context, |keyspace, table| {
             at.is_none_or(|at| table.check_readable(keyspace, at).is_ok() && self.kv.is_known_past(at))
         })
     }

@@ -71,9 +71,9 @@ impl KvClient {
     /// Whether a keyspace has reached one of its limits.
     fn is_full(&self, keyspace: KeyspaceId) -> bool {
         let routes = self.context.routes.borrow();
-        let usage = routes.usage.get(&keyspace).copied().unwrap_or_default();
-        !self.principal.is_job()
-            && routes.table.limits().get(&keyspace).is_some_and(|limits| limits.over_limit(usage).is_some())
+        let usage = || routes.usage.get(&keyspace).copied().unwrap_or_default();
+        routes.table.limits().get(&keyspace).is_some_and(|limits| limits.over_limit(usage()).is_some())
+            && !self.principal.is_job()
     }
 
     /// Checks that a keyspace may replace `removed` by `added`.

@@ -4,14 +4,14 @@ use super::commit;
 use super::commit::Origin;
 use super::locks::{Locks, QueuedLock, Releases};
 use super::spill::Spiller;
-use super::storage::{ClusterStorage, SnapshotKeyspaces};
-use crate::context::{CoordinatorRef, Idle, IdleTimeout, NodeContext, OpenSnapshot};
+use super::storage::{ClusterStorage, LocalReplicas, SnapshotKeyspaces};
+use crate::context::{CoordinatorRef, Idle, IdleTimeout, NodeContext, OpenSnapshot, Routes};
 use crate::kv::KvClient;
 use bytes::Bytes;
 use std::sync::Arc;
 use trandb_backend::RequestContext;
 use trandb_cluster::txn::{Coordinator, TxnOp, TxnOutcome, TxnResponse, TxnWrite};
-use trandb_cluster::{EncodedKey, Error, ErrorCode, TxnId};
+use trandb_cluster::{EncodedKey, Error, ErrorCode, PartitionId, TxnId};
 use trandb_coordinator::native;
 use trandb_memory::{Charge, Exhausted};
 
@@ -27,6 +27,8 @@ pub(super) struct OpenTransaction {
     /// It returns to the pool when the transaction ends.
     coordinator: CoordinatorRef,
     keyspaces: SnapshotKeyspaces,
+    /// See [`LocalReplicas::asked`].
+    asked: Option<PartitionId>,
     /// The lock request that timed out last, unless another request has followed it.
     queued: Option<QueuedLock>,
     idle: Arc<Idle>,
@@ -58,6 +60,7 @@ impl OpenTransaction {
     ) -> Self {
         Self {
             keyspaces: SnapshotKeyspaces::new(&kv, &core),
+            asked: None,
             queued: None,
             is_running: false,
             survives_deadlock: false,
@@ -146,10 +149,11 @@ impl OpenTransaction {
     }
 
     /// At `READ COMMITTED`, the next read that needs a snapshot takes a new one.
-    pub(super) fn begin_statement(&mut self) {
+    #[inline]
+    pub(super) fn begin_statement(&mut self, routes: &Routes) {
         if self.core.wants_statement_snapshots() {
             self.core.defer_snapshot();
-            self.keyspaces.renew(&self.kv, &self.core);
+            self.keyspaces.renew(&self.kv, &self.core, routes);
         }
     }
 
@@ -177,11 +181,13 @@ impl OpenTransaction {
         (ClusterStorage { kv: &self.kv, request, keyspaces: &mut self.keyspaces }, &mut self.core)
     }
 
-    /// Runs an operation of an SQL session that does not wait, unless a spill must precede it.
+    /// Runs an operation of an SQL session that does not wait, unless a spill must precede it. A write adds so many bytes.
+    #[inline]
     pub(super) fn run_local<T>(
         &mut self,
-        request: &RequestContext,
-        operation: impl FnOnce(&mut ClusterStorage<'_>, &mut Coordinator) -> Option<T>,
+        (request, routes): (&RequestContext, &Routes),
+        adds: Option<usize>,
+        operation: impl FnOnce(&mut LocalReplicas<'_>, &mut Coordinator) -> Option<T>,
     ) -> Option<T> {
         if self
             .spiller
@@ -190,8 +196,9 @@ impl OpenTransaction {
         {
             return None;
         }
-        let (mut storage, core) = self.parts(request);
-        let result = operation(&mut storage, core);
+        adds.map_or(Ok(()), |bytes| self.check_memory_limit(|| bytes)).ok()?;
+        let Self { kv, keyspaces, asked, core, .. } = self;
+        let result = operation(&mut LocalReplicas { kv, request, keyspaces, routes, asked }, core);
         if let Some(memory) = &mut self.memory {
             memory.set(self.core.bytes());
         }

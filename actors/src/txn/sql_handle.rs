@@ -4,9 +4,9 @@ use super::Txns;
 use super::actor::{Begun, Slot, begin};
 use super::locks::{Locks, Siblings};
 use super::open::OpenTransaction;
-use super::storage::ClusterStorage;
+use super::storage::LocalReplicas;
 use crate::access::{Admission, SqlAccess};
-use crate::context::{Handle, TxnStatus};
+use crate::context::{Handle, Routes, TxnStatus};
 use crate::kv::KvClient;
 use crate::mailboxes::{TxnAction, TxnMessage};
 use bytes::Bytes;
@@ -192,16 +192,21 @@ impl SqlHandle {
     /// Takes the coordinator's state for one operation.
     async fn lock_slot(&self) -> Result<MutexGuard<'_, Option<OpenTransaction>>, Error> {
         let mut slot = if self.is_open() { self.slot.lock().await } else { return Err(self.ended()) };
-        self.enter(&mut slot).ok_or_else(|| self.ended())?;
+        self.enter(&mut slot, &self.kv.context.routes.borrow()).ok_or_else(|| self.ended())?;
         Ok(slot)
     }
 
     /// Returns the transaction in a slot for an operation, unless it has ended.
-    fn enter<'s>(&self, slot: &'s mut Option<OpenTransaction>) -> Option<&'s mut OpenTransaction> {
+    #[inline]
+    fn enter<'s>(
+        &self,
+        slot: &'s mut Option<OpenTransaction>,
+        routes: &Routes,
+    ) -> Option<&'s mut OpenTransaction> {
         let open = slot.as_mut().filter(|open| open.txn() == self.txn)?;
         if self.is_new_statement.load(Ordering::Relaxed) {
             self.is_new_statement.store(false, Ordering::Relaxed);
-            open.begin_statement();
+            open.begin_statement(routes);
         }
         Some(open)
     }
@@ -212,25 +217,33 @@ impl SqlHandle {
         self.has_predecessors.store(open.core.has_predecessors(), Ordering::Relaxed);
     }
 
-    /// Attempts an operation of [`local`]. A traced statement, and a task that must yield, take the general form.
+    /// Attempts an operation of [`local`]. A traced statement takes the general form. So does a read or a lock of a task that must yield.
     fn run_local<T>(
         &self,
-        operation: impl FnOnce(&mut ClusterStorage<'_>, &mut Coordinator) -> Option<T>,
+        adds: Option<usize>,
+        operation: impl FnOnce(&mut LocalReplicas<'_>, &mut Coordinator) -> Option<T>,
     ) -> Option<T> {
         if !self.is_open() || current_trace_context().is_some_and(|trace| trace.sampled) {
             return None;
         }
-        let Poll::Ready(budget) = poll_proceed(&mut Context::from_waker(Waker::noop())) else { return None };
+        let budget = match adds {
+            Some(_) => None,
+            None if let Poll::Ready(budget) = poll_proceed(&mut Context::from_waker(Waker::noop())) => {
+                Some(budget)
+            }
+            None => return None,
+        };
         let mut slot = self.slot.try_lock()?;
-        let open = self.enter(&mut slot)?;
-        let result = open.run_local(&self.first_request, operation);
+        let routes = self.kv.context.routes.borrow();
+        let open = self.enter(&mut slot, &routes)?;
+        let result = open.run_local((&self.first_request, &routes), adds, operation);
         self.leave(open);
         if self.handle.is_dead() {
             // Its supervisor may have released its locks before this operation took one.
             Locks::of(&self.kv).release_locks(self.txn);
             return None;
         }
-        result.inspect(|_| budget.made_progress())
+        result.inspect(|_| budget.iter().for_each(|budget| budget.made_progress()))
     }
 
     /// Ends the transaction if the operation has lost a conflict.
@@ -303,18 +316,33 @@ impl Transaction for SqlHandle {
         mode: ReadMode,
         visit: VisitValue<'_>,
     ) -> Option<()> {
-        self.run_local(|storage, core| local::read(storage, core, (keyspace, keys), mode, visit))
+        self.run_local(None, |storage, core| local::read(storage, core, (keyspace, keys), mode, visit))
     }
 
     fn scan_local(&mut self, range: &Range, is_reverse: bool) -> Option<(PackedEntries, Timestamp)> {
-        self.run_local(|storage, core| local::scan(storage, core, range, is_reverse))
+        self.run_local(None, |storage, core| local::scan(storage, core, range, is_reverse))
     }
 
     fn lock_local(&mut self, keyspace: &KeyspaceName, key: &[u8], lock: Lock) -> Option<Option<Bytes>> {
-        self.run_local(|storage, core| {
+        self.run_local(None, |storage, core| {
             core.is_pipelined = self.is_pipelined;
             local::lock(storage, core, (keyspace, key), lock)
         })
+    }
+
+    fn write_local(
+        &mut self,
+        keyspace: &KeyspaceName,
+        key: &[u8],
+        value: &mut Option<Bytes>,
+        is_new: bool,
+    ) -> Option<()> {
+        let adds = key.len() + value.as_ref().map_or(0, Bytes::len) + WRITE_OVERHEAD_BYTES;
+        self.run_local(Some(adds), |storage, core| {
+            local::write(storage, core, (keyspace, key), value, is_new)
+        })?;
+        self.written = self.written.saturating_add(1);
+        Some(())
     }
 
     fn read<'a>(

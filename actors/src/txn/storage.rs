@@ -4,6 +4,7 @@ use super::commit::Failed;
 use super::locks::Locks;
 use super::spill::read_spilled;
 use crate::access::Admission;
+use crate::context::Routes;
 use crate::kv::KvClient;
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -55,8 +56,9 @@ impl SnapshotKeyspaces {
     }
 
     /// Begins a new snapshot of a transaction that has one for each statement.
-    pub(super) fn renew(&mut self, kv: &KvClient, core: &Coordinator) {
-        let is_current = |at_begin| Arc::ptr_eq(at_begin, &kv.context.routes.borrow().table);
+    #[inline]
+    pub(super) fn renew(&mut self, kv: &KvClient, core: &Coordinator, routes: &Routes) {
+        let is_current = |at_begin| Arc::ptr_eq(at_begin, &routes.table);
         if self.past.is_some() || !self.at_begin.as_ref().is_some_and(is_current) {
             *self = Self::new(kv, core);
         }
@@ -203,9 +205,20 @@ impl Storage for ClusterStorage<'_> {
     }
 }
 
-impl LocalStorage for ClusterStorage<'_> {
+/// This node's replicas, for the duration of one operation that does not wait.
+pub(super) struct LocalReplicas<'a> {
+    pub(super) kv: &'a KvClient,
+    pub(super) request: &'a RequestContext,
+    pub(super) keyspaces: &'a mut SnapshotKeyspaces,
+    pub(super) routes: &'a Routes,
+    /// The partition to which the transaction is known to have sent a lock request.
+    pub(super) asked: &'a mut Option<PartitionId>,
+}
+
+impl LocalStorage for LocalReplicas<'_> {
+    #[inline]
     fn admitted_route(&mut self, name: &KeyspaceName, locks: bool) -> Option<Route> {
-        Admission::of(self.kv).local_route(name, locks, self.request, |keyspace, table| {
+        Admission::of(self.kv).local_route((self.routes, name), locks, self.request, |keyspace, table| {
             self.keyspaces.check_use(name, keyspace, table, |_| {}).is_ok()
         })
     }
@@ -214,12 +227,24 @@ impl LocalStorage for ClusterStorage<'_> {
         self.kv.timestamp_now()
     }
 
+    #[inline]
     fn read_local(&mut self, only: Option<PartitionId>, gets: &[KeyOp], visit: VisitValue<'_>) -> Option<()> {
         self.kv.visit_local(only, gets, visit)
     }
 
     fn scan_local(&mut self, only: Option<PartitionId>, scan: &RangeScan) -> Option<PackedEntries> {
         self.kv.scan_whole_local(only, scan)
+    }
+
+    fn admit_local(&mut self, key: &EncodedKey, value: &Bytes) -> Option<()> {
+        let (Routes { table, full, impaired, .. }, context) = (self.routes, &self.kv.context);
+        let bytes = key.as_bytes().len() + value.len();
+        let is_admitted = full.is_empty()
+            && impaired.is_empty()
+            && !table.limits().contains_key(&key.keyspace())
+            && table.lifetime(key.keyspace()).is_none()
+            && context.admit_at_once(bytes);
+        is_admitted.then_some(())
     }
 
     fn lock_local(
@@ -229,7 +254,7 @@ impl LocalStorage for ClusterStorage<'_> {
         floor: Timestamp,
         lock: &KeyLock,
     ) -> Option<LockedValue> {
-        let partition = only.or_else(|| self.kv.partition_of(&lock.key))?;
-        Locks::of(self.kv).lock_free_key(txn, partition, floor, lock)
+        let partition = only.or_else(|| self.routes.table.partition_of(&lock.key))?;
+        Locks::of(self.kv).lock_free_key((txn, self.asked), partition, floor, lock)
     }
 }

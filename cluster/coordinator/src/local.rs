@@ -9,7 +9,7 @@ use bytes::Bytes;
 use trandb_api::KeyspaceName;
 use trandb_api::txn::{LocalKeys, Lock, PackedEntries, Range, ReadMode, VisitValue};
 use trandb_cluster::limits::SCAN_PAGE_BYTES_MAX;
-use trandb_cluster::txn::{Coordinator, KeyLock, LockedValue};
+use trandb_cluster::txn::{Coordinator, Keep, KeyLock, LockedValue};
 use trandb_cluster::wire::{KeyOp, RangeScan};
 use trandb_cluster::{EncodedKey, KeyspaceId, PartitionId, Timestamp, TxnId};
 
@@ -33,6 +33,9 @@ pub trait LocalStorage {
     /// Reads the first page of a range.
     fn scan_local(&mut self, only: Option<PartitionId>, scan: &RangeScan) -> Option<PackedEntries>;
 
+    /// [`Storage::admit`](crate::Storage::admit) for a key with neither a lifetime nor a quota. None for any other key.
+    fn admit_local(&mut self, key: &EncodedKey, value: &Bytes) -> Option<()>;
+
     /// Locks a key that is free, and reads it.
     fn lock_local(
         &mut self,
@@ -50,7 +53,7 @@ fn counted<T>(
     ops: usize,
     attempt: impl FnOnce(&mut Coordinator) -> Option<T>,
 ) -> Option<T> {
-    if core.has_spilled() || core.has_predecessors() {
+    if core.has_spilled() {
         return None;
     }
     core.check_limits(ops, 0, 0).ok()?;
@@ -129,6 +132,9 @@ fn get_all(
         return (gets.len() == 1).then(|| visit(own.as_deref()));
     }
     let time = ReadTime::of(core, gets.iter().map(KeyOp::key), mode);
+    if time != ReadTime::Known && core.has_predecessors() {
+        return None;
+    }
     if time == ReadTime::New {
         core.set_check_time(storage.local_timestamp()?);
     }
@@ -156,10 +162,10 @@ pub fn scan(
     counted(core, 1, |core| {
         let (keyspace, only) = storage.admitted_route(&range.keyspace, false)?;
         let mut scan = range_scan(keyspace, range, is_reverse, Timestamp::ZERO)?;
-        if core.has_written() && core.own_in(&scan.start, scan.end.as_ref()?).next().is_some() {
-            return None;
-        }
         if read_time(core, None, mode).ok()?.is_none() {
+            if core.has_predecessors() {
+                return None;
+            }
             core.set_check_time(storage.local_timestamp()?);
         }
 
@@ -172,9 +178,17 @@ pub fn scan(
             Some((last, _)) => end = EncodedKey::after(keyspace, last),
             None => {}
         }
+        if core.own_in(&start, &end).next().is_some() {
+            return None;
+        }
         record_page(core, (start, end), at, mode).ok()?;
         Some((page, at))
     })
+}
+
+/// Whether it may lock and write. One with a single snapshot must have taken that.
+fn may_change(core: &Coordinator) -> bool {
+    !(core.is_read_only() || core.has_one_snapshot() && core.needs_snapshot())
 }
 
 /// See [`sql::lock`](crate::sql::lock).
@@ -184,37 +198,66 @@ pub fn lock(
     (keyspace, key): (&KeyspaceName, &[u8]),
     lock: Lock,
 ) -> Option<Option<Bytes>> {
-    if core.is_read_only() || core.has_one_snapshot() && core.needs_snapshot() {
+    counted(core, 1, |core| {
+        let (keyspace, only) = storage.admitted_route(keyspace, true).filter(|_| may_change(core))?;
+        lock_key(storage, core, (only, encode_in(keyspace, key).ok()?), lock)
+    })
+}
+
+fn lock_key(
+    storage: &mut impl LocalStorage,
+    core: &mut Coordinator,
+    (only, key): (Option<PartitionId>, EncodedKey),
+    lock: Lock,
+) -> Option<Option<Bytes>> {
+    let wanted @ (mode, keep) = lock.parts();
+    let lock = core.request_lock(key, wanted, core.pending_capacity() > 0).ok()?;
+    if lock.held >= Some(mode)
+        && let Some(found) = core.known_lock(&lock.key, mode)
+    {
+        let (value, _) = crate::locks::record(core, &(lock.key, mode, keep), &found).ok()?;
+        return Some(value.map(|found| found.value));
+    }
+    // Its own write may make the lock unwanted, and giving a lock back takes a turn.
+    if lock.keep == Keep::All && core.own(&lock.key).is_some() {
         return None;
     }
-    counted(core, 1, |core| {
-        let (keyspace, only) = storage.admitted_route(keyspace, true)?;
-        let (key, wanted @ (mode, _)) = (encode_in(keyspace, key).ok()?, lock.parts());
-        let lock = core.request_lock(key, wanted, core.pending_capacity() > 0).ok()?;
-        if lock.held >= Some(mode)
-            && let Some(found) = core.known_lock(&lock.key, mode)
-        {
-            return Some(
-                crate::locks::record(core, &(lock.key, mode, wanted.1), &found)
-                    .ok()?
-                    .0
-                    .map(|found| found.value),
-            );
-        }
-        // Its own write may make the lock unwanted, and giving a lock back takes a turn.
-        if core.own(&lock.key).is_some() {
+    let found = storage.lock_local(only, core.txn(), core.checks_at(), &lock)?;
+    // Without the lock, the commit would not notice that a predecessor has replaced the value.
+    if core.has_predecessors() && !lock.is_kept(&found) {
+        return None;
+    }
+    core.is_waiting = false;
+    core.statement_locked();
+    core.record_pending(&lock.key, &found).ok()?;
+    let version = found.value.as_ref().map(|found| found.version);
+    match core.keep_lock(&lock.key, wanted, version, found.since).ok()? && found.checksum.is_some() {
+        // Another request for a pending value would wait for its commit.
+        true => core.remember_locked(&lock.key, &found, false),
+        false => core.forget_locked_value(&lock.key),
+    }
+    Some(found.value.map(|found| found.value))
+}
+
+/// See [`Transaction::write_local`](trandb_api::txn::Transaction::write_local).
+pub fn write(
+    storage: &mut impl LocalStorage,
+    core: &mut Coordinator,
+    (keyspace, key): (&KeyspaceName, &[u8]),
+    value: &mut Option<Bytes>,
+    is_new: bool,
+) -> Option<()> {
+    counted(core, 1 + usize::from(is_new), |core| {
+        let (keyspace, only) = storage.admitted_route(keyspace, true).filter(|_| may_change(core))?;
+        let key = encode_in(keyspace, key).ok()?;
+        core.check_write(&key, value.as_ref()).ok()?;
+        if is_new && lock_key(storage, core, (only, key.clone()), Lock::Absent)?.is_some() {
             return None;
         }
-        let found = storage.lock_local(only, core.txn(), core.checks_at(), &lock)?;
-        core.is_waiting = false;
-        core.statement_locked();
-        core.record_pending(&lock.key, &found).ok()?;
-        let version = found.value.as_ref().map(|found| found.version);
-        match core.keep_lock(&lock.key, wanted, version, found.since).ok()? && found.checksum.is_some() {
-            // Another request for a pending value would wait for its commit.
-            true => core.remember_locked(&lock.key, &found, false),
-            false => core.forget_locked_value(&lock.key),
+        if let Some(value) = value {
+            storage.admit_local(&key, value)?;
         }
-        Some(found.value.map(|found| found.value))
+        core.write_checked(&key, value.take(), None);
+        Some(())
     })
 }

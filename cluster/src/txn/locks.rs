@@ -15,15 +15,18 @@
 use super::{LockMode, LockSpans, Tickets, TxnId};
 use crate::error::Error;
 use crate::key::EncodedKey;
-use crate::key_map::KeyMap;
+use foldhash::fast::FixedState;
 use smallvec::SmallVec;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 /// How long a node may be silent before it loses its locks, in milliseconds.
 pub const LOCK_SILENCE_MS_MAX: u64 = 3_000;
 
 /// Maximum number of lock waiters in one partition. Further requests fail with `overloaded`.
 pub const LOCK_WAITERS_MAX: usize = 8_192;
+
+/// The room for locked keys that a partition keeps after a large transaction.
+const KEPT_KEYS_MAX: usize = 1024;
 
 /// An event for a transaction that has requested a lock.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -119,7 +122,8 @@ struct Requests {
 /// The locks of one partition.
 #[derive(Debug, Default)]
 pub struct Locks {
-    holders: KeyMap<Holders>,
+    /// Nothing may depend on its order.
+    holders: HashMap<EncodedKey, Holders, FixedState>,
     queues: BTreeMap<EncodedKey, Vec<Waiter>>,
     requests: BTreeMap<TxnId, Requests>,
     spans: BTreeMap<TxnId, LockSpans>,
@@ -144,7 +148,7 @@ impl Locks {
         until_ms: u64,
     ) -> Result<Vec<LockEvent>, Error> {
         for (holder, held) in self.spans_blocking(key, txn, mode) {
-            let is_new = self.holders.get_or_default(key).add(holder, held);
+            let is_new = self.holders.entry(key.clone()).or_default().add(holder, held);
             self.remember(is_new.then_some(key), holder, 0);
         }
         if self.take_key(key, txn, mode, now_ms) {
@@ -186,7 +190,7 @@ impl Locks {
 
     /// Adds a holder that [`by_precedence`](super::by_precedence) has returned.
     pub fn restore(&mut self, key: &EncodedKey, txn: TxnId, mode: LockMode, now_ms: u64) {
-        let is_new = self.holders.get_or_default(key).add(txn, mode);
+        let is_new = self.holders.entry(key.clone()).or_default().add(txn, mode);
         self.remember(is_new.then_some(key), txn, now_ms);
     }
 
@@ -283,7 +287,7 @@ impl Locks {
     }
 
     fn take_key(&mut self, key: &EncodedKey, txn: TxnId, mode: LockMode, now_ms: u64) -> bool {
-        let admitted = self.holders.get_or_default(key).admit(txn, mode);
+        let admitted = self.holders.entry(key.clone()).or_default().admit(txn, mode);
         let is_held = admitted.is_some()
             || self.granted_mode(key, txn) >= Some(mode)
                 && self.blockers(key, txn, mode).all(|other| self.span_mode(key, other).is_some());
@@ -334,12 +338,15 @@ impl Locks {
         for key in &keys {
             if self.queues.contains_key(key) {
                 events.extend(self.lower(key, txn, None));
-            } else if let Some(holders) = self.holders.get_mut(key) {
+            } else if let Some((key, mut holders)) = self.holders.remove_entry(key) {
                 holders.0.retain(|&mut (holder, _)| holder != txn);
-                if holders.0.is_empty() {
-                    self.holders.remove(key);
+                if !holders.0.is_empty() {
+                    self.holders.insert(key, holders);
                 }
             }
+        }
+        if self.holders.capacity() > KEPT_KEYS_MAX.max(8 * self.holders.len()) {
+            self.holders.shrink_to(KEPT_KEYS_MAX / 2);
         }
         events
     }

@@ -6,6 +6,7 @@ use crate::connection::{Closed, close_with_message};
 use crate::listen::BoxedStream;
 use bytes::{Buf, Bytes, BytesMut};
 use futures_util::FutureExt;
+use pgwire::messages::extendedquery::{Describe, Execute, Sync};
 use pgwire::messages::simplequery::Query;
 use pgwire::messages::{DecodeContext, PgWireFrontendMessage as Message};
 use std::borrow::Cow;
@@ -31,6 +32,17 @@ const AHEAD_BYTES_MAX: usize = 64 << 10;
 
 pub(super) fn violation(message: impl ToString) -> End {
     End::Fatal(SqlError::new(state::PROTOCOL_VIOLATION, message.to_string()))
+}
+
+/// A constant message about the unnamed portal, with its length. Nearly every statement has all three.
+#[inline]
+fn unnamed(input: &[u8]) -> Option<(Message, usize)> {
+    Some(match input {
+        [b'D', 0, 0, 0, 6, b'P', 0, ..] => (Message::Describe(Describe::new(b'P', None)), 7),
+        [b'E', 0, 0, 0, 9, 0, 0, 0, 0, 0, ..] => (Message::Execute(Execute::new(None, 0)), 10),
+        [b'S', 0, 0, 0, 4, ..] => (Message::Sync(Sync::new()), 5),
+        _ => return None,
+    })
 }
 
 /// Messages in both directions.
@@ -170,6 +182,13 @@ impl Wire {
     /// decoded here first.
     fn decode(&mut self) -> Result<Option<Message>, End> {
         self.function_call = None;
+        if self.large.are_accepted()
+            && let Some((message, length)) = unnamed(&self.input)
+        {
+            self.input.advance(length);
+            self.input_error = None;
+            return Ok(Some(message));
+        }
         if self.input.first() == Some(&b'F') && self.large.are_accepted() {
             return self.take_function_call();
         }
@@ -232,6 +251,9 @@ impl Wire {
             let Some((substitute, error)) = self.large.discard(&mut self.input) else { return Ok(None) };
             self.input_error = Some(error);
             return Ok(Some(substitute));
+        }
+        if self.input.is_empty() {
+            return Ok(None);
         }
         // No PostgreSQL client starts with a nonzero byte. Check for another protocol before interpreting it as a length.
         let is_first =

@@ -69,17 +69,16 @@ impl RowPatch {
         self.is_read[place]
     }
 
-    /// Decodes a row. Also returns its columns followed by its version.
+    /// Decodes a row. Its values have room for its version.
     ///
     /// # Errors
     /// `XX001`.
-    pub fn read(&self, key: Bytes, stored: &Bytes) -> Result<(Row, StoredRow)> {
-        let mut found = Row::new();
-        self.reader.read_into((&key, stored), stored, &mut found)?;
-        let version = found.pop().as_ref().and_then(RowVersion::of).unwrap_or_default();
-        let row = StoredRow { version, ..StoredRow::with_key(key, found.clone()) };
-        found.push(version.into());
-        Ok((found, row))
+    #[inline]
+    pub fn read(&self, key: Bytes, stored: &Bytes) -> Result<StoredRow> {
+        let mut values = Row::new();
+        self.reader.read_into((&key, stored), stored, &mut values)?;
+        let version = values.pop().as_ref().and_then(RowVersion::of).unwrap_or_default();
+        Ok(StoredRow { version, ..StoredRow::with_key(key, values) })
     }
 
     /// Encodes the new version of a stored row.
@@ -135,7 +134,7 @@ mod tests {
 
             let flags = |flag: usize| Vec::from_iter(columns.iter().map(|(_, flags)| flags[flag]));
             let patch = RowPatch::new(&table, &flags(1), &flags(0))?;
-            let (_, mut partial) = patch.read(Bytes::new(), &stored)?;
+            let mut partial = patch.read(Bytes::new(), &stored)?;
             let mut whole = read_row(&table, Bytes::new(), stored.clone())?;
             prop_assert_eq!(partial.version, whole.version);
             for (place, ([_, new], _)) in columns.iter().enumerate().filter(|(_, (_, flags))| flags[0] && !flags[2]) {

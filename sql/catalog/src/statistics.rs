@@ -4,8 +4,9 @@
 
 use crate::advisor::Workload;
 use crate::definitions::ObjectId;
+use crate::row_version::checksum;
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::BTreeMap;
 use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
@@ -24,7 +25,7 @@ const REPORT_ENTRY_BYTES: usize = 200;
 /// See the [module](self).
 #[derive(Debug, Default)]
 pub struct Statements {
-    counted: Mutex<HashMap<u64, Counted>>,
+    counted: Mutex<BTreeMap<(u64, u32), Counted>>,
     /// The observations of the index advisor.
     pub workload: Workload,
     /// The totals by database and table.
@@ -51,17 +52,15 @@ pub struct Text {
 }
 
 impl Statements {
-    fn all(&self) -> MutexGuard<'_, HashMap<u64, Counted>> {
+    fn all(&self) -> MutexGuard<'_, BTreeMap<(u64, u32), Counted>> {
         self.counted.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Counts a run. `tokens` is called whenever the number of runs has doubled.
     pub fn count(&self, text: &Text, user: &str, cost: Cost, tokens: &dyn Fn() -> Option<Arc<str>>) {
-        let mut hasher = DefaultHasher::new();
-        (text.hash, user).hash(&mut hasher);
-        let key = hasher.finish();
+        let key = (text.hash, checksum(&[user.as_bytes()]));
         let mut all = self.all();
-        if let Some(known) = all.get_mut(&key) {
+        if let Some(known) = all.get_mut(&key).filter(|known| *known.user == *user) {
             known.cost.merge(cost);
             if known.cost.calls.is_power_of_two() {
                 known.tokens = tokens().or(known.tokens.take());

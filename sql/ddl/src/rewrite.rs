@@ -198,10 +198,12 @@ impl Schema<'_> {
             return Ok(());
         }
 
-        let (keyspace, shared, stored) = (&table.rows.keyspace, table.clone(), (key.clone(), row.clone()));
-        let taken: DuplicateError =
-            Box::new(move || duplicate_stored_row(&shared, &shared.rows, stored.clone()));
-        self.store.put(keyspace, key, Some(row), Some(taken)).await?;
+        let (keyspace, stored) = (&table.rows.keyspace, (key.clone(), row.clone()));
+        let taken = || -> DuplicateError {
+            let (table, stored) = (table.clone(), stored.clone());
+            Box::new(move || duplicate_stored_row(&table, &table.rows, stored.clone()))
+        };
+        self.store.put(keyspace, key, Some(row), Some(&taken)).await?;
         for (key, value) in writes {
             self.store.put(keyspace, key, value, None).await?;
         }

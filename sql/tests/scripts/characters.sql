@@ -124,3 +124,10 @@ SELECT ROW(k, id) = ROW('a', 1), ROW(k, id) < ROW('b'::text, 1), (k, id) IS NOT 
 SELECT ROW(1, 2) IS DISTINCT FROM ROW(1.0, 2), (1, 2) IS DISTINCT FROM (1, 2, 3);
 SELECT ROW(1, 2) IS DISTINCT FROM ROW(1.0, 2);
 DROP TABLE m, n;
+
+-- A sort by the prefixes of its keys ignores trailing blanks, which are greater than a tab.
+SELECT string_agg(n::text, ' ' ORDER BY place) FROM (
+    SELECT n, row_number() OVER () AS place FROM (
+        SELECT n FROM generate_series(1, 40) n ORDER BY (repeat('a', n % 3 * 7 + 1) || (ARRAY['', ' ', E'\t', ' b', '  '])[n % 5 + 1])::bpchar DESC, n
+    ) sorted
+) numbered;

@@ -58,3 +58,66 @@ EXECUTE named(NULL);
 EXECUTE named('');
 EXECUTE named('a');
 EXECUTE named('a1');
+
+-- Other types, in the first column of an index and in a later one. The texts have the bytes that keys escape, and their neighbors.
+CREATE TABLE kinds (id serial PRIMARY KEY, z int, t text, v varchar(8), d date, s timestamp, u uuid);
+INSERT INTO kinds (z, t, v, d, s, u)
+SELECT 0, t, t, d, d + interval '1 hour', md5(t)::uuid
+FROM unnest(
+    ARRAY[NULL, '', chr(1), chr(2), '-', '.', '/', '0', 'a', 'a' || chr(1), 'a ', 'a-', 'a.', 'a/', 'a/b', 'a0', 'aa', 'é'],
+    ARRAY[NULL, '-infinity', '0001-01-01', '1999-12-31', '2000-01-01', '2000-01-02', 'infinity']::date[]
+) pairs (t, d);
+
+CREATE FUNCTION differences_of(name text) RETURNS TABLE (matched bigint, wrong text) LANGUAGE plpgsql AS $$
+DECLARE
+    test text;
+    bound text;
+    by_key int[];
+    by_filter int[];
+BEGIN
+    matched := 0;
+    FOR bound IN EXECUTE format('SELECT DISTINCT format(''%%L::%%s'', %I, pg_typeof(%1$I)) FROM kinds', name) LOOP
+        FOREACH test IN ARRAY ARRAY['<', '<=', '=', '>=', '>'] LOOP
+            EXECUTE format('SELECT ARRAY(SELECT id FROM kinds WHERE z = 0 AND %1$I %2$s %3$s ORDER BY id) || ARRAY(SELECT id FROM kinds WHERE %1$I %2$s %3$s ORDER BY id), '
+                'ARRAY(SELECT id FROM kinds WHERE CASE WHEN id > 0 THEN %1$I END %2$s %3$s ORDER BY id)', name, test, bound) INTO by_key, by_filter;
+            matched := matched + cardinality(by_filter);
+            IF by_key <> by_filter || by_filter THEN
+                wrong := concat_ws('; ', wrong, test || bound);
+            END IF;
+        END LOOP;
+    END LOOP;
+    RETURN NEXT;
+END $$;
+
+CREATE INDEX t1 ON kinds (t);
+CREATE INDEX v1 ON kinds (v);
+CREATE INDEX d1 ON kinds (d);
+CREATE INDEX s1 ON kinds (s);
+CREATE INDEX u1 ON kinds (u);
+CREATE INDEX t2 ON kinds (z, t DESC);
+CREATE INDEX v2 ON kinds (z, v DESC);
+CREATE INDEX d2 ON kinds (z, d DESC);
+CREATE INDEX s2 ON kinds (z, s DESC);
+CREATE INDEX u2 ON kinds (z, u DESC);
+SELECT name, found.* FROM unnest(ARRAY['t', 'v', 'd', 's', 'u']) name, differences_of(name) found;
+DROP INDEX t1, v1, d1, s1, u1, t2, v2, d2, s2, u2;
+CREATE INDEX ON kinds (t DESC);
+CREATE INDEX ON kinds (v DESC NULLS LAST);
+CREATE INDEX ON kinds (d DESC);
+CREATE INDEX ON kinds (z, t);
+CREATE INDEX ON kinds (z, v NULLS FIRST);
+CREATE INDEX ON kinds (z, s);
+SELECT name, found.* FROM unnest(ARRAY['t', 'v', 'd', 's', 'u']) name, differences_of(name) found;
+
+-- A cast or a collation that changes the comparison keeps its filter.
+SELECT count(*) FROM kinds WHERE v::varchar(1) = 'a';
+SELECT count(*) FROM kinds WHERE v::char(8) = 'a';
+SELECT count(*) FROM kinds WHERE d >= timestamp '2000-01-01 12:00';
+SELECT count(*) FROM kinds WHERE s <= date '2000-01-01';
+
+-- A limit that is a parameter sizes the first page.
+PREPARE page (text, int, int) AS SELECT id FROM kinds WHERE t >= $1 AND id % 2 = 0 ORDER BY t LIMIT $2 OFFSET $3;
+EXECUTE page('a', 0, 0);
+EXECUTE page('a', 1, 0);
+EXECUTE page('a', 2, 1);
+EXECUTE page('a', NULL, 3);

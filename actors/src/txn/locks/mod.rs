@@ -187,14 +187,16 @@ impl Locks<'_> {
     /// The same for one key of a keyspace without compression, and without an allocation. It raises `floor` like any request.
     pub(super) fn lock_free_key(
         self,
-        txn: TxnId,
+        (txn, asked): (TxnId, &mut Option<PartitionId>),
         partition: PartitionId,
         floor: Timestamp,
         lock: &KeyLock,
     ) -> Option<LockedValue> {
         let context = self.context;
         let outcome = context.replicas.with(partition, |replica| {
-            self.note_request(txn, partition);
+            if asked.replace(partition) != Some(partition) {
+                self.note_request(txn, partition);
+            }
             let (now, lease) = (context.time.now(), context.granted_lease());
             let floor = floor.max(context.time.granted.recent(now.as_millis() as u64).unwrap_or_default());
             let outcome = replica.change_now(|core| {

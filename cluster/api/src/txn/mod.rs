@@ -86,6 +86,16 @@ pub trait Transaction: Send + Sync {
     /// Locks a key that is free, and returns its latest value.
     fn lock_local(&mut self, keyspace: &KeyspaceName, key: &[u8], lock: Lock) -> Option<Option<Bytes>>;
 
+    /// [`Self::write`] for one key. With `is_new`, it first locks the key, which must be free and have no value. The key may be on any node
+    /// otherwise. It takes the value only if it succeeds.
+    fn write_local(
+        &mut self,
+        keyspace: &KeyspaceName,
+        key: &[u8],
+        value: &mut Option<Bytes>,
+        is_new: bool,
+    ) -> Option<()>;
+
     /// Reads keys, with the transaction's writes over them.
     fn read<'a>(
         &'a mut self,

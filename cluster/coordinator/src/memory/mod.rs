@@ -337,6 +337,11 @@ impl LocalStorage for MemoryCluster {
         Some(packed)
     }
 
+    fn admit_local(&mut self, key: &EncodedKey, _: &Bytes) -> Option<()> {
+        self.state().report(Access::Put, key);
+        Some(())
+    }
+
     fn lock_local(
         &mut self,
         _: Option<PartitionId>,

@@ -62,6 +62,16 @@ impl Transaction for MemoryTransaction {
         local::lock(&mut self.cluster, &mut self.core, (keyspace, key), lock)
     }
 
+    fn write_local(
+        &mut self,
+        keyspace: &KeyspaceName,
+        key: &[u8],
+        value: &mut Option<Bytes>,
+        is_new: bool,
+    ) -> Option<()> {
+        local::write(&mut self.cluster, &mut self.core, (keyspace, key), value, is_new)
+    }
+
     fn read<'a>(
         &'a mut self,
         keyspace: &'a KeyspaceName,

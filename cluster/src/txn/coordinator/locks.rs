@@ -1,6 +1,6 @@
 //! The key locks of a transaction, and the commit checks that they imply.
 
-use super::Coordinator;
+use super::{Coordinator, Entry};
 use crate::error::Error;
 use crate::fault::{Planted, is_planted};
 use crate::key::EncodedKey;
@@ -22,7 +22,7 @@ impl Coordinator {
             self.check_mut(&key)?;
         }
         // The leader does not know the transaction's writes.
-        let (check, is_written) = (self.check_of(&key), self.own(&key).is_some());
+        let (check, is_written) = self.state_of(&key);
         let keep = if is_written { Keep::All } else { keep };
         let accepts_pending = may_be_early && !is_written && self.accepts_pending(&check, mode, keep);
         Ok(KeyLock { keep, accepts_pending, ..KeyLock::new(key, mode, check.lock) })
@@ -34,13 +34,15 @@ impl Coordinator {
     /// See [`Self::record_read`].
     pub fn locked(&mut self, key: &EncodedKey, mode: LockMode, at: Timestamp) -> Result<(), Error> {
         self.has_read_past_snapshot = true;
+        let (is_read_committed, checks_reads) = (self.is_read_committed(), self.checks_reads());
+        let spilled = self.spilled.as_ref();
+        let has_spilled_write = spilled.is_some_and(|spilled| spilled.own(key).is_some());
+        let has_spilled_checksum = spilled.is_some_and(|spilled| spilled.check(key).checksum.is_some());
+        let (check, has_write) = self.check_mut(key)?;
+        let is_written = has_write || has_spilled_write;
         // A write that preceded the lock is checked from the snapshot on.
-        let keeps_snapshot =
-            !self.is_read_committed() && self.own(key).is_some() && !is_planted(Planted::LockWeakensChecks);
-        let observes_existence = self.checks_reads() && self.own(key).is_none();
-        let has_spilled_checksum =
-            self.spilled.as_ref().is_some_and(|spilled| spilled.check(key).checksum.is_some());
-        let check = self.check_mut(key)?;
+        let keeps_snapshot = !is_read_committed && is_written && !is_planted(Planted::LockWeakensChecks);
+        let observes_existence = checks_reads && !is_written;
         check.lock = check.lock.max(Some(mode));
         if mode == LockMode::KeyShare {
             check.is_referred_to = true;
@@ -97,9 +99,14 @@ impl Coordinator {
     pub fn unlock(&mut self, key: &EncodedKey, to: Option<LockMode>) {
         self.known.forget(key);
         match to {
-            Some(_) => self.checks.get_mut(key).into_iter().for_each(|check| check.lock = check.lock.min(to)),
-            None => drop(self.uncheck(key)),
+            Some(_) => {
+                self.entries.check_mut(key).into_iter().for_each(|check| check.lock = check.lock.min(to))
+            }
+            None => {
+                let Entry { write, .. } = self.take_entry(key);
+                self.put_entry(key.clone(), Entry { check: None, write });
+            }
         }
-        self.ops = self.ops.min(self.checks.len());
+        self.ops = self.ops.min(self.entries.check_count());
     }
 }

@@ -12,6 +12,7 @@
 //! At every level, a locked key is checked from the time of its lock, and so is a key of a checked read. Checks apply
 //! whether or not the transaction writes, unless all it has observed is its snapshot.
 
+mod entries;
 mod locked_values;
 mod locks;
 mod observed;
@@ -32,18 +33,17 @@ use crate::error::Error;
 use crate::fault::{Planted, is_planted};
 use crate::ids::KeyspaceId;
 use crate::key::EncodedKey;
-use crate::key_map::KeyMap;
-use crate::limits::{TXN_BYTES_MAX, TXN_OPS_MAX, WRITE_BYTES_MAX};
+use crate::limits::{TXN_BYTES_MAX, TXN_OPS_MAX};
 use crate::times::Lifetime;
 use crate::timestamp::Timestamp;
 use bytes::Bytes;
+use entries::{Entries, Entry, check_bytes, write_bytes};
 use locked_values::LockedValues;
 use observed::Observed;
 use savepoints::Savepoint;
 use serde::{Deserialize, Serialize};
 use spill::Spilled;
 use std::collections::BTreeMap;
-use std::ops::Bound;
 
 /// The conditions that one key must meet at the commit.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
@@ -112,13 +112,12 @@ pub struct Coordinator {
     pub is_pipelined: bool,
     /// The pending values that it has received, as long as their commits are not known to have succeeded.
     pending: Vec<(EncodedKey, Bytes)>,
-    checks: KeyMap<Check>,
+    entries: Entries,
     ranges: Vec<ReadRange>,
     /// At the level `snapshot`, the keys that were read at the snapshot. They are validated only if they are written.
     observed: Observed,
     /// It has locked a key or read one after its snapshot. A rollback to a savepoint does not reset this.
     has_read_past_snapshot: bool,
-    writes: KeyMap<Option<Bytes>>,
     /// The time to live of the written values that expire.
     lifetimes: BTreeMap<EncodedKey, Lifetime>,
     savepoints: Vec<Savepoint>,
@@ -164,11 +163,10 @@ impl Coordinator {
             is_waiting: false,
             is_pipelined: false,
             pending: Vec::new(),
-            checks: KeyMap::default(),
+            entries: Entries::default(),
             ranges: Vec::new(),
             observed: Observed::default(),
             has_read_past_snapshot: false,
-            writes: KeyMap::default(),
             lifetimes: BTreeMap::new(),
             savepoints: Vec::new(),
             serial: 0,
@@ -228,7 +226,7 @@ impl Coordinator {
 
     /// Whether it has buffered any write.
     pub fn has_written(&self) -> bool {
-        !self.writes.is_empty() || self.spilled.as_ref().is_some_and(|spilled| spilled.has_writes)
+        self.entries.has_writes() || self.spilled.as_ref().is_some_and(|spilled| spilled.has_writes)
     }
 
     /// Whether each operation needs a new snapshot.
@@ -292,21 +290,6 @@ impl Coordinator {
         self.write_bytes + self.read_bytes - self.spilled.as_ref().map_or(0, |spilled| spilled.bytes)
     }
 
-    /// The transaction's own write of a key, if there is one. `Some(None)` is a delete. A spilled key must be [loaded](Self::load_of).
-    #[inline]
-    pub fn own(&self, key: &EncodedKey) -> Option<&Option<Bytes>> {
-        self.writes.get(key).or_else(|| self.spilled.as_ref()?.own(key))
-    }
-
-    /// Its own writes in a range, without the [spilled ones](Self::writes_read).
-    pub fn own_in(
-        &self,
-        start: &EncodedKey,
-        end: &EncodedKey,
-    ) -> impl DoubleEndedIterator<Item = (&EncodedKey, &Option<Bytes>)> {
-        self.writes.range(start, Bound::Excluded(end))
-    }
-
     fn checks_reads(&self) -> bool {
         self.isolation == Isolation::Serializable && !self.read_only
     }
@@ -318,23 +301,6 @@ impl Coordinator {
     fn count_read(&mut self, bytes: usize) -> Result<(), Error> {
         self.read_bytes = added(self.read_bytes, bytes, self.bounds)?;
         Ok(())
-    }
-
-    fn check_of(&self, key: &EncodedKey) -> Check {
-        let check = self.checks.get(key).copied().unwrap_or_default();
-        self.spilled.as_ref().map_or(check, |spilled| spilled.check(key).then(check))
-    }
-
-    fn check_mut(&mut self, key: &EncodedKey) -> Result<&mut Check, Error> {
-        self.save(key)?;
-        self.checks.get_or_try_insert(key, || {
-            self.read_bytes = added(self.read_bytes, check_bytes(key), self.bounds)?;
-            Ok(Check::default())
-        })
-    }
-
-    fn uncheck(&mut self, key: &EncodedKey) -> Option<Check> {
-        self.checks.remove(key).inspect(|_| self.read_bytes -= check_bytes(key))
     }
 
     /// Records that a key was read at `at`.
@@ -368,7 +334,7 @@ impl Coordinator {
     pub fn check(&mut self, key: &EncodedKey, at: Timestamp) -> Result<(), Error> {
         if !self.read_only {
             self.has_read_past_snapshot |= at > self.read_at;
-            let check = self.check_mut(key)?;
+            let (check, _) = self.check_mut(key)?;
             if check.read.is_none() || !is_planted(Planted::LockWeakensChecks) {
                 check.observe(at);
             }
@@ -397,7 +363,7 @@ impl Coordinator {
     /// See [`Self::record_read`].
     pub fn forbid_references(&mut self, key: &EncodedKey) -> Result<(), Error> {
         let at = self.checks_at();
-        self.check_mut(key)?.unreferenced.get_or_insert(at);
+        self.check_mut(key)?.0.unreferenced.get_or_insert(at);
         Ok(())
     }
 
@@ -407,7 +373,7 @@ impl Coordinator {
     /// See [`Self::record_read`].
     pub fn record_condition(&mut self, key: &EncodedKey, at: Timestamp) -> Result<(), Error> {
         if self.is_read_committed() {
-            self.check_mut(key)?.since.get_or_insert(at);
+            self.check_mut(key)?.0.since.get_or_insert(at);
         }
         Ok(())
     }
@@ -461,57 +427,6 @@ impl Coordinator {
         Ok(())
     }
 
-    /// Buffers a write or delete until the commit. Without a lifetime, the value never expires.
-    ///
-    /// # Errors
-    /// `invalid` in a read-only transaction, `too_large` beyond its [`Bounds`].
-    pub fn write(
-        &mut self,
-        key: EncodedKey,
-        value: Option<Bytes>,
-        lifetime: Option<Lifetime>,
-    ) -> Result<(), Error> {
-        if self.read_only {
-            return Err(Error::invalid("the transaction is read only"));
-        }
-        Self::check_size(&key, value.as_ref())?;
-        self.save(&key)?;
-        self.known.forget(&key);
-        let before = self.writes.get(&key).map_or(0, |written| write_bytes(&key, written.as_ref()));
-        let bytes = self.write_bytes - before + write_bytes(&key, value.as_ref());
-        if bytes > self.bounds.bytes {
-            let limit = self.bounds.bytes >> 20;
-            return Err(Error::too_large(format!("a transaction writes at most {limit} MiB")));
-        }
-        self.write_bytes = bytes;
-        match lifetime {
-            Some(lifetime) => drop(self.lifetimes.insert(key.clone(), lifetime)),
-            None => drop(self.lifetimes.remove(&key)),
-        }
-        self.writes.insert(key, value);
-        Ok(())
-    }
-
-    /// Checks that a write fits a log entry.
-    ///
-    /// # Errors
-    /// `too_large` if it does not.
-    pub fn check_size(key: &EncodedKey, value: Option<&Bytes>) -> Result<(), Error> {
-        match write_bytes(key, value) {
-            0..=WRITE_BYTES_MAX => Ok(()),
-            bytes => Err(Error::too_large(format!(
-                "the value and its key have {bytes} bytes, the limit is {WRITE_BYTES_MAX}"
-            ))),
-        }
-    }
-
-    fn unwrite(&mut self, key: &EncodedKey) {
-        self.lifetimes.remove(key);
-        if let Some(value) = self.writes.remove(key) {
-            self.write_bytes -= write_bytes(key, value.as_ref());
-        }
-    }
-
     /// Undoes all writes to a keyspace. Its reads are no longer checked, unless the transaction is serializable.
     ///
     /// # Errors
@@ -522,29 +437,20 @@ impl Coordinator {
             self.discards.push((keyspace, self.savepoints.last().map_or(0, |last| last.serial)));
         }
         self.spilled.iter_mut().for_each(|spilled| spilled.forget_loaded());
-        let keys = self.writes.keys().chain(self.checks.keys()).filter(|key| key.keyspace() == keyspace);
+        let keys = self.entries.iter().map(|(key, _)| key).filter(|key| key.keyspace() == keyspace);
         for key in keys.cloned().collect::<Vec<_>>() {
             self.save(&key)?;
-            self.unwrite(&key);
-            if !self.checks_reads() {
-                self.uncheck(&key);
-            } else if let Some(check) = self.checks.get_mut(&key) {
-                check.end_reference();
-            }
+            self.lifetimes.remove(&key);
+            let mut check = self.take_entry(&key).check.filter(|_| self.checks_reads());
+            check.iter_mut().for_each(Check::end_reference);
+            self.put_entry(key, Entry { check, write: None });
         }
         Ok(())
     }
 }
 
-fn check_bytes(key: &EncodedKey) -> usize {
-    key.as_bytes().len() + 32
-}
-
-fn write_bytes(key: &EncodedKey, value: Option<&Bytes>) -> usize {
-    key.as_bytes().len() + value.map_or(0, Bytes::len)
-}
-
 /// Adds `more` to the size of the read set, and checks the limit.
+#[inline]
 fn added(read_bytes: usize, more: usize, bounds: Bounds) -> Result<usize, Error> {
     let bytes = read_bytes + more;
     if bytes > bounds.bytes {

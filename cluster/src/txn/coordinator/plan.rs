@@ -1,6 +1,6 @@
 //! Splits a transaction's reads and writes into the log entries of its commit.
 
-use super::{Check, Coordinator};
+use super::{Check, Coordinator, Entry};
 use crate::compression;
 use crate::fault::{Planted, is_planted};
 use crate::ids::PartitionId;
@@ -70,7 +70,7 @@ impl Plan {
 impl Coordinator {
     /// Whether it writes to more than one keyspace.
     pub fn writes_several_keyspaces(&self) -> bool {
-        let mut keyspaces = self.writes.keys().map(EncodedKey::keyspace);
+        let mut keyspaces = self.entries.written_keys().map(EncodedKey::keyspace);
         keyspaces.next().zip(keyspaces.next_back()).is_some_and(|(first, last)| first != last)
     }
 
@@ -81,7 +81,7 @@ impl Coordinator {
         }
         if !self.checks_reads() {
             let has_reads =
-                self.checks.iter().any(|(_, check)| check.read.is_some() || check.checksum.is_some());
+                self.entries.checks().any(|(_, check)| check.read.is_some() || check.checksum.is_some());
             return has_reads || !self.ranges.is_empty() || self.has_spilled();
         }
         self.has_read_past_snapshot
@@ -91,7 +91,8 @@ impl Coordinator {
     /// changed, the transaction can fail early. Locked and written keys are left out, because their statements report their conflicts.
     pub fn sample_reads(&self) -> impl Iterator<Item = (&EncodedKey, Option<&EncodedKey>, Timestamp)> {
         let count = if self.checks_reads() { SAMPLED_READS } else { 0 };
-        let keys = self.checks.iter().take(count).filter_map(|(key, check)| {
+        let checks = self.entries.iter().take(4 * count).filter_map(|(key, entry)| Some((key, entry.check?)));
+        let keys = checks.take(count).filter_map(|(key, check)| {
             Some((key, None, check.read.filter(|_| check.lock.is_none() && self.own(key).is_none())?))
         });
         let ranges = self.ranges.iter().rev().take(count / 4);
@@ -108,14 +109,16 @@ impl Coordinator {
             return Some(Plan::Nothing);
         }
         let mut all: BTreeMap<PartitionId, Parts> = BTreeMap::new();
-        for (key, value) in self.writes.iter() {
-            let write =
-                self.put_of(key, &self.check_of(key), value.clone(), self.lifetimes.get(key).copied());
+        for (key, Entry { check, write }) in self.entries.iter() {
+            let Some(value) = write else { continue };
+            let check = if self.has_spilled() { self.check_of(key) } else { check.unwrap_or_default() };
+            let write = self.put_of(key, &check, value.clone(), self.lifetimes.get(key).copied());
             all.entry(partition_of(key)?).or_default().part_for(write.weight()).writes.push(write);
         }
         let first_written = all.keys().next().copied();
-        for (key, check) in self.checks.iter() {
-            for read in self.reads_of(key, check, self.writes.contains_key(key)) {
+        for (key, Entry { check, write }) in self.entries.iter() {
+            let Some(check) = check else { continue };
+            for read in self.reads_of(key, check, write.is_some()) {
                 let weight = read.key.as_bytes().len() + 32;
                 all.entry(partition_of(key)?).or_default().part_for(weight).reads.push(read);
             }

@@ -36,7 +36,7 @@ impl Coordinator {
         if let (Some(checksum), Some(pending)) = (found.checksum, &found.value)
             && self.check_of(key).checksum.is_none()
         {
-            self.check_mut(key)?.checksum = Some(checksum);
+            self.check_mut(key)?.0.checksum = Some(checksum);
             self.pending.push((key.clone(), pending.value.clone()));
         }
         Ok(())

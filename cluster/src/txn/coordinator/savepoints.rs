@@ -1,12 +1,12 @@
 //! Savepoints. Before a key's write or check first changes after a savepoint, the savepoint saves its previous state.
 
-use super::{Check, Coordinator, check_bytes, write_bytes};
+use super::{Check, Coordinator, Entry, check_bytes};
 use crate::error::Error;
 use crate::key::EncodedKey;
+use crate::key_map::KeyMap;
 use crate::times::Lifetime;
 use crate::txn::LockMode;
 use bytes::Bytes;
-use std::collections::BTreeMap;
 
 /// Maximum number of savepoints in a transaction. Further ones fail with `too_large`.
 const SAVEPOINTS_MAX: usize = 1 << 18;
@@ -14,7 +14,7 @@ const SAVEPOINTS_MAX: usize = 1 << 18;
 /// A state that the transaction can roll back to.
 #[derive(Debug, Clone)]
 pub(super) struct Savepoint {
-    pub(super) keys: BTreeMap<EncodedKey, Saved>,
+    pub(super) keys: KeyMap<Saved>,
     /// Names its scope in spilled records. It is above those of all earlier savepoints, and changes with each rollback.
     pub(super) serial: u64,
     /// How many ranges were read before.
@@ -44,7 +44,7 @@ impl Coordinator {
             return Err(Error::too_large(format!("a transaction has at most {SAVEPOINTS_MAX} savepoints")));
         }
         let released = self.savepoints.split_off(count.min(self.savepoints.len()));
-        for (key, saved) in released.into_iter().flat_map(|savepoint| savepoint.keys) {
+        for (key, saved) in released.into_iter().flat_map(|savepoint| savepoint.keys.into_entries()) {
             match self.savepoints.last_mut().filter(|last| !last.keys.contains_key(&key)) {
                 Some(last) => drop(last.keys.insert(key, saved)),
                 None => self.read_bytes -= saved.bytes(&key),
@@ -52,18 +52,24 @@ impl Coordinator {
         }
         self.savepoints.resize_with(count, || {
             self.serial += 1;
-            Savepoint { keys: BTreeMap::new(), serial: self.serial, ranges: self.ranges.len() }
+            Savepoint { keys: KeyMap::default(), serial: self.serial, ranges: self.ranges.len() }
         });
         Ok(())
     }
 
     /// Must be called before a key's write or check changes.
+    #[inline]
     pub(super) fn save(&mut self, key: &EncodedKey) -> Result<(), Error> {
+        if self.savepoints.is_empty() { Ok(()) } else { self.save_in_last(key) }
+    }
+
+    fn save_in_last(&mut self, key: &EncodedKey) -> Result<(), Error> {
         if self.savepoints.last().is_none_or(|last| last.keys.contains_key(key)) {
             return Ok(());
         }
-        let (write, lifetime) = (self.writes.get(key).cloned(), self.lifetimes.get(key).copied());
-        let saved = Saved { check: self.checks.get(key).copied().unwrap_or_default(), write, lifetime };
+        let (Entry { check, write }, lifetime) =
+            (self.entries.get(key).clone(), self.lifetimes.get(key).copied());
+        let saved = Saved { check: check.unwrap_or_default(), write, lifetime };
         self.count_read(saved.bytes(key))?;
         self.savepoints.last_mut().expect("it was just seen").keys.insert(key.clone(), saved);
         Ok(())
@@ -89,16 +95,12 @@ impl Coordinator {
         }
         self.known.forget_locked();
         let mut locks = Vec::new();
-        for (key, saved) in std::mem::take(&mut last.keys) {
+        for (key, saved) in std::mem::take(&mut last.keys).into_entries() {
             self.read_bytes -= saved.bytes(&key);
-            self.unwrite(&key);
-            if let Some(value) = saved.write {
-                self.write_bytes += write_bytes(&key, value.as_ref());
-                self.writes.insert(key.clone(), value);
-                self.lifetimes.extend(saved.lifetime.map(|lifetime| (key.clone(), lifetime)));
-            }
+            self.lifetimes.remove(&key);
+            self.lifetimes.extend(saved.lifetime.map(|lifetime| (key.clone(), lifetime)));
             let mut check = saved.check;
-            if let Some(undone) = self.uncheck(&key) {
+            if let Some(undone) = self.take_entry(&key).check {
                 if keeps_reads {
                     undone.read.into_iter().for_each(|at| check.observe(at));
                     undone
@@ -109,10 +111,8 @@ impl Coordinator {
                 }
                 locks.push((key.clone(), check.lock));
             }
-            if check != Check::default() {
-                self.read_bytes += check_bytes(&key);
-                self.checks.insert(key, check);
-            }
+            let check = Some(check).filter(|check| *check != Check::default());
+            self.put_entry(key, Entry { check, write: saved.write });
         }
         Ok(locks)
     }

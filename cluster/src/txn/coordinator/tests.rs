@@ -1,5 +1,6 @@
 use super::*;
 use crate::ids::{NodeId, PartitionId};
+use crate::limits::WRITE_BYTES_MAX;
 use crate::txn::Effects;
 
 fn key(text: &str) -> EncodedKey {
@@ -232,4 +233,29 @@ fn scans_of_consecutive_keyspaces_are_validated_in_the_partitions_of_each() {
     let own = |key: &EncodedKey| PartitionId(key.keyspace().0);
     let plan = txn.plan(|key| Some(own(key)), |start, _| vec![own(start)]);
     assert!(matches!(plan, Some(Plan::Commit { prepares, .. }) if prepares.contains_key(&PartitionId(2))));
+}
+
+#[test]
+fn writes_are_found_among_any_number_of_reads() {
+    let written = |txn: &Coordinator| {
+        Vec::from_iter(txn.own_in(&key("a"), &key("z")).rev().map(|(key, _)| key.user_bytes()[0] as char))
+    };
+    for reads in [0, 100] {
+        let mut txn = open(Isolation::Serializable);
+        for number in 0..reads {
+            txn.record_read(&key(&format!("m{number}")), Timestamp(10)).expect("within bounds");
+        }
+        txn.write(key("b"), None, None).expect("within bounds");
+        assert_eq!(written(&txn), ['b']);
+
+        txn.set_savepoints(1).expect("within bounds");
+        for name in ["y", "m7", "b", "z"] {
+            txn.write(key(name), Some("new".into()), None).expect("within bounds");
+        }
+        assert_eq!(written(&txn), ['y', 'm', 'b']);
+        txn.roll_back().expect("it has a savepoint");
+        assert_eq!((written(&txn), txn.own(&key("b"))), (vec!['b'], Some(&None)));
+        txn.discard(KeyspaceId::DEFAULT).expect("within bounds");
+        assert_eq!((written(&txn), txn.has_written(), txn.write_bytes), (vec![], false, 0));
+    }
 }

@@ -404,7 +404,7 @@ struct Reader<'a> {
     mask: u8,
 }
 
-impl Reader<'_> {
+impl<'a> Reader<'a> {
     #[inline]
     fn byte(&mut self) -> Option<u8> {
         let (&byte, rest) = self.rest.split_first()?;
@@ -420,14 +420,18 @@ impl Reader<'_> {
         Some(out)
     }
 
-    fn bytes(&mut self) -> Option<Vec<u8>> {
+    fn bytes(&mut self) -> Option<Cow<'a, [u8]>> {
         let (mut out, mask) = (Vec::new(), self.mask);
         loop {
-            let (piece, rest) = self.rest.split_at(self.rest.iter().position(|byte| *byte == mask)?);
-            out.extend(piece.iter().map(|byte| byte ^ mask));
+            let (piece, rest) = self.rest.split_at(memchr::memchr(mask, self.rest)?);
             self.rest = &rest[1..];
-            if self.byte()? == 1 {
-                return Some(out);
+            let is_last = self.byte()? == 1;
+            if is_last && mask == 0 && out.is_empty() {
+                return Some(piece.into());
+            }
+            out.extend(piece.iter().map(|byte| byte ^ mask));
+            if is_last {
+                return Some(out.into());
             }
             out.push(0);
         }
@@ -462,9 +466,9 @@ impl Reader<'_> {
             tag::BYTES => {
                 let bytes = self.bytes()?;
                 if ty == Type::Bytea {
-                    Value::Bytes(bytes.into())
+                    Value::Bytes(bytes.into_owned().into())
                 } else {
-                    Value::text(String::from_utf8(bytes).ok()?)
+                    Value::text(std::str::from_utf8(&bytes).ok()?)
                 }
             }
             tag::COLLATED => {

@@ -8,6 +8,7 @@ mod nested;
 pub(super) mod pointers;
 
 use bytes::{Buf, Bytes};
+use simdutf8::basic::from_utf8;
 use trandb_sql_types::data_types::Type;
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::spatial::wkb;
@@ -133,8 +134,8 @@ fn take_other_value(row: &Bytes, mut bytes: &[u8], ty: Type) -> Result<Value> {
                 Err(_) => Decimal::from_bytes(bytes, scale),
             })
         }
-        Type::Text | Type::Varchar => Value::text(std::str::from_utf8(bytes).map_err(|_| corrupt())?),
-        Type::Char => Value::Character(std::str::from_utf8(bytes).map_err(|_| corrupt())?.into()),
+        Type::Text | Type::Varchar => Value::text(from_utf8(bytes).map_err(|_| corrupt())?),
+        Type::Char => Value::Character(from_utf8(bytes).map_err(|_| corrupt())?.into()),
         Type::Bool if let [byte] = bytes => Value::Bool(*byte != 0),
         Type::Float8 if let Ok(bytes) = bytes.try_into() => Value::Float(f64::from_be_bytes(bytes)),
         Type::Geometry => Value::scalar(wkb::read(bytes)?),

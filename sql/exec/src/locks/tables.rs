@@ -7,7 +7,7 @@ use super::WeakLocks;
 use crate::database::KvTransaction;
 use crate::lazy::LazySet;
 use bytes::Bytes;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Catalog, Excluded, ObjectId};
 use trandb_sql_catalog::store::LockMode::{self, Exclusive, Share};
@@ -76,7 +76,7 @@ pub struct HeldTables {
     /// The oldest first.
     uses: Vec<(usize, (ObjectId, TableMode), Entry)>,
     /// The tables whose writes a rollback to a savepoint has undone, together with their lock.
-    pub rolled_back: BTreeSet<ObjectId>,
+    pub rolled_back: LazySet<ObjectId>,
     /// Identifies the transaction in the session's list, for as long as that has its uses.
     pub transaction_entry: Option<Entry>,
     /// The oldest first.

@@ -14,7 +14,10 @@ impl Exec<'_> {
     /// # Errors
     /// `55P03` after the `lock_timeout`, `57014` if the statement is cancelled, `40P01` if it is the victim of a deadlock.
     pub async fn lock(&mut self, keyspace: &KeyspaceName, key: &Bytes, lock: Lock) -> Result<Option<Bytes>> {
-        Ok(self.store.lock(keyspace, from_ref(key), lock).await?.pop().flatten())
+        match self.store.lock_local(keyspace, key, lock) {
+            Some(value) => Ok(value),
+            None => Ok(self.store.wait_for_lock(keyspace, from_ref(key), lock).await?.pop().flatten()),
+        }
     }
 
     /// The same, but returns `None` if the lock is held and `wait` forbids waiting.

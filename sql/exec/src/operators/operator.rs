@@ -104,7 +104,11 @@ impl<'p> Operator<'p> {
                 State::Filter(input, condition)
             }
             Plan::Project { input, exprs } => {
-                State::Project(Box::new(Project::new(Self::new(input, outer.clone()), exprs)))
+                let mut input = Self::new(input, outer.clone());
+                if let State::Scan(scan) = &mut input.state {
+                    scan.use_only(exprs);
+                }
+                State::Project(Box::new(Project::new(input, exprs)))
             }
             Plan::Join(join) => State::Join(Box::new(JoinState::new(join, outer.clone()))),
             Plan::Aggregate(grouping) => State::Groups(Box::new(Groups::new(grouping, outer.clone()))),
@@ -240,6 +244,7 @@ impl<'p> Operator<'p> {
         match &mut self.state {
             State::Lock(locking) => locking.wanted = Some(count),
             State::Project(project) => project.expect_rows(count),
+            State::Scan(scan) => scan.expect_rows(count),
             State::Singly(input, _) => input.expect_rows(count),
             _ => {}
         }

@@ -47,7 +47,10 @@ impl<'p> Project<'p> {
         if let Some(width) = selected_width(self.exprs)
             && self.waiting.as_slice().iter().take(BATCH).all(|row| row.len() >= width)
         {
-            return Ok(Some(self.waiting.by_ref().take(BATCH).map(|row| select(self.exprs, row)).collect()));
+            let are_in_place = self.exprs.iter().filter_map(Expr::as_column).eq(0..width);
+            let select =
+                |row: Row| if are_in_place && row.len() == width { row } else { select(self.exprs, row) };
+            return Ok(Some(self.waiting.by_ref().take(BATCH).map(select).collect()));
         }
 
         let may_wait = self.exprs.iter().any(|expr| expr.needs_database() || expr.has_effects());
@@ -96,9 +99,6 @@ fn selected_width(exprs: &[Expr]) -> Option<usize> {
 /// Moves distinct columns out of a row.
 fn select(columns: &[Expr], mut row: Row) -> Row {
     let positions = || columns.iter().filter_map(Expr::as_column);
-    if positions().eq(0..row.len()) {
-        return row;
-    }
     // Ascending columns move within the row, unless most of its memory would stay unused.
     if positions().is_sorted() && row.capacity() <= 2 * columns.len() + 2 {
         positions().enumerate().for_each(|(to, from)| row.swap(to, from));

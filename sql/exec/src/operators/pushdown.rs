@@ -21,7 +21,7 @@ use trandb_sql_types::value::{OutputStyle, Value};
 const ROWS_MIN: f64 = 2000.0;
 
 /// A range with no more keys is aggregated faster than a fragment is made.
-const SHORT_RANGE_KEYS: usize = 32;
+const SHORT_RANGE_KEYS: usize = 128;
 
 /// Whether a type reaches another node incompletely: without enum labels, or without the fields of an anonymous record.
 fn is_opaque(ty: Type) -> bool {

@@ -39,6 +39,13 @@ fn key_set_max(exec: &Exec<'_>) -> usize {
     (exec.memory_max / 1024).min(50_000)
 }
 
+/// Which of a scan's output columns some expressions read.
+pub(super) fn used_columns<'e>(scan: &Scan, exprs: impl IntoIterator<Item = &'e Expr>) -> Vec<bool> {
+    let mut is_used = vec![false; scan.width()];
+    exprs.into_iter().for_each(|expr| expr.columns(0, &mut |column| is_used[column] = true));
+    is_used
+}
+
 /// All rows. It replaces a path that turns out to cost more.
 static WHOLE_TABLE: Access = Access::WHOLE_TABLE;
 
@@ -55,6 +62,8 @@ pub(crate) struct ScanState<'p> {
     has_begun: bool,
     /// The rows within the keys of the scan's own access path need no filter.
     is_filter_implied: bool,
+    /// Decodes fewer columns than the scan's own reader. See [`Self::use_only`].
+    reader: Option<&'p RowReader>,
     /// No page so far has needed more than this node's replica.
     is_local: bool,
     /// The keys that are still to be read, in order.
@@ -98,6 +107,7 @@ impl<'p> ScanState<'p> {
             outer,
             has_begun: false,
             is_filter_implied: false,
+            reader: None,
             is_local: true,
             unread: VecDeque::new(),
             searches: Vec::new(),
@@ -125,6 +135,18 @@ impl<'p> ScanState<'p> {
         Self {
             searches: vec![(access, Search::Spatial(window))],
             ..Self::of_keys(scan, access, Vec::new(), outer)
+        }
+    }
+
+    /// Announces that its consumer reads only the columns of these expressions.
+    pub(super) fn use_only(&mut self, exprs: &[Expr]) {
+        self.reader = self.scan.reader_for(|| Some(used_columns(self.scan, exprs)));
+    }
+
+    /// Replaces the planner's guess at a `LIMIT` that is a parameter.
+    pub(super) fn expect_rows(&mut self, count: usize) {
+        if !self.has_begun && self.scan.first_page.is_some() {
+            self.page_size = count.clamp(1, PAGE_MAX);
         }
     }
 
@@ -580,7 +602,7 @@ impl<'p> ScanState<'p> {
         let rows = match self.start(exec).await? {
             Some(rows) => Some(rows).filter(|rows| !rows.is_empty()),
             None => {
-                while self.next_local(self.scan.row_reader(), &mut rows, exec)? {
+                while self.next_local(self.reader.or_else(|| scan.row_reader()), &mut rows, exec)? {
                     if let Some(found) = self.end_page(std::mem::take(&mut rows), |row| row, exec).await? {
                         return Ok(Some(found));
                     }

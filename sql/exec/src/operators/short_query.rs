@@ -9,7 +9,7 @@ use super::groups::plain_argument;
 use super::join::has_equal_keys;
 use super::local_rows::read_key;
 use super::pushdown::is_pushed_down;
-use super::scan::ScanState;
+use super::scan::{ScanState, used_columns};
 use super::{Exec, NO_OUTER, Outer};
 use smallvec::SmallVec;
 use std::borrow::Cow;
@@ -234,15 +234,12 @@ impl<'p> ShortQuery<'p> {
 
     /// Decodes only the columns that the steps use. None if the scan has to filter its rows.
     fn reader(&self, scan: &'p Scan) -> Option<&'p RowReader> {
-        scan.reader_for(|| {
-            let mut is_used = vec![false; scan.width()];
-            let mut add = |expr: &Expr| expr.columns(0, &mut |column| is_used[column] = true);
-            match self.steps.iter().rfind(|step| !matches!(step, Step::Limit(_)))? {
-                Step::Project(exprs) => exprs.iter().for_each(&mut add),
-                Step::Aggregate(aggregates) => aggregates.iter().flat_map(|one| &one.args).for_each(&mut add),
-                _ => return None,
+        scan.reader_for(|| match self.steps.iter().rfind(|step| !matches!(step, Step::Limit(_)))? {
+            Step::Project(exprs) => Some(used_columns(scan, *exprs)),
+            Step::Aggregate(aggregates) => {
+                Some(used_columns(scan, aggregates.iter().flat_map(|one| &one.args)))
             }
-            Some(is_used)
+            _ => None,
         })
     }
 }

@@ -3,10 +3,10 @@
 use std::mem::discriminant;
 use trandb_sql_expr::eval::order;
 use trandb_sql_expr::plan::SortKey;
-use trandb_sql_types::value::{Row, Value};
+use trandb_sql_types::value::{Row, Value, without_blanks};
 
 /// Fewer rows do not repay their prefixes.
-const ROWS_MIN: usize = 256;
+const ROWS_MIN: usize = 24;
 
 const PREFIX_BYTES: usize = size_of::<u128>();
 
@@ -50,7 +50,12 @@ fn is_encodable(rows: &[(Row, Row)], column: usize) -> bool {
     values.next().is_some_and(|first| {
         matches!(
             first,
-            Value::Int(_) | Value::Timestamp(_) | Value::Date(_) | Value::Text(_) | Value::Collated(_)
+            Value::Int(_)
+                | Value::Timestamp(_)
+                | Value::Date(_)
+                | Value::Text(_)
+                | Value::Character(_)
+                | Value::Collated(_)
         ) && values.all(|value| discriminant(value) == discriminant(first))
     })
 }
@@ -69,7 +74,7 @@ fn prefix_of(keys: &[SortKey], values: &[Value]) -> (u128, bool) {
         let (number, is_text) = match value {
             Value::Int(number) | Value::Timestamp(number) => (ordered(*number), false),
             Value::Date(days) => (ordered((*days).into()), false),
-            Value::Text(_) | Value::Collated(_) => ([0; 8], true),
+            Value::Text(_) | Value::Character(_) | Value::Collated(_) => ([0; 8], true),
             _ => {
                 end += 1;
                 continue;
@@ -79,6 +84,7 @@ fn prefix_of(keys: &[SortKey], values: &[Value]) -> (u128, bool) {
         // A text takes the rest, because it has no terminator.
         let source = match value {
             Value::Collated(collated) => &collated.key[..],
+            Value::Character(text) => without_blanks(text).as_bytes(),
             _ => value.as_text().map_or(&number[..], str::as_bytes),
         };
         let (copied, width) =

@@ -8,7 +8,7 @@ use trandb_sql_catalog::encoding::Part;
 use trandb_sql_catalog::index::{EntryReader, RowKeys};
 use trandb_sql_catalog::index::{SearchColumn, SearchOperator};
 use trandb_sql_catalog::stored::RowReader;
-use trandb_sql_types::data_types::Type;
+use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::Comparison;
 
 /// Reads the rows of a table.
@@ -219,6 +219,14 @@ impl Access {
     }
 }
 
+/// Whether a cast between two types changes no value, and cannot fail.
+fn keeps_values(from: Type, to: Type) -> bool {
+    matches!(
+        (from, to),
+        (Type::Int2, Type::Int4) | (Type::Int2 | Type::Int4, Type::Int8) | (Type::Varchar, Type::Text)
+    )
+}
+
 impl Scan {
     /// A scan of all rows.
     pub fn new(table: Arc<Table>, computed: Arc<[(usize, Expr)]>) -> Self {
@@ -311,13 +319,22 @@ impl Scan {
     fn keys_imply(&self, predicate: &Expr) -> Option<bool> {
         let Kind::Compare { op, left, right } = &predicate.kind else { return None };
         let (Access { prefix, lower, upper, .. }, index) = (&self.access, self.access.index_of(&self.table));
-        let id = self.table.columns.get(self.ordinal(left.as_column()?))?.id;
+        let column = match &left.kind {
+            Kind::Cast { expr, .. } if left.modifier == Modifier::NONE && keeps_values(expr.ty, left.ty) => {
+                expr
+            }
+            _ => left,
+        };
+        let id = self.table.columns.get(self.ordinal(column.as_column()?))?.id;
         let position = index.columns.iter().position(|part| part.column == id)?;
         let part = self.table.part(&index.columns[position]);
-        let are_integers = [part.ty, left.ty, right.ty].into_iter().all(Type::is_integer);
-        let have_one_type = matches!(part.ty, Type::Text | Type::Uuid) && [left.ty, right.ty] == [part.ty; 2];
+        let types = [part.ty, left.ty, right.ty];
+        let is_ordered_alike = types.into_iter().all(Type::is_integer)
+            || types.iter().all(|ty| matches!(ty, Type::Text | Type::Varchar))
+            || matches!(part.ty, Type::Uuid | Type::Date | Type::Timestamp | Type::Timestamptz)
+                && types == [part.ty; 3];
         let is_bound = |bound: &Option<Bound>, is_included| {
-            let bound = bound.as_ref().filter(|_| are_integers && position == prefix.len())?;
+            let bound = bound.as_ref().filter(|_| position == prefix.len())?;
             Some(bound.is_included == is_included && bound.exprs == std::slice::from_ref(&**right))
         };
         let is_key = match op {
@@ -328,7 +345,7 @@ impl Scan {
                 is_bound(lower, *op == Comparison::GreaterOrEqual)?
             }
         };
-        Some(is_key && (are_integers || have_one_type) && part.collator.is_none() && right.is_movable())
+        Some(is_key && is_ordered_alike && part.collator.is_none() && right.is_movable())
     }
 
     fn tests_only_key(&self) -> bool {

@@ -18,6 +18,8 @@ pub(crate) struct Chosen {
     users: Arc<Authority>,
     known: Arc<Known>,
     authority: Arc<Authority>,
+    /// The settings show its attributes.
+    is_followed: bool,
 }
 
 impl Session {
@@ -39,6 +41,7 @@ impl Session {
             authority: users.clone().for_session(&self.user, &known.session_user, &known.current_user),
             users: users.clone(),
             known: known.clone(),
+            is_followed: false,
         };
         self.chosen.get_or_insert_with(choose).authority.clone()
     }
@@ -77,6 +80,25 @@ impl Session {
             return path;
         }
         authority.usable_path(path, catalog)
+    }
+
+    /// [`Self::follow_role`] after a statement that has just chosen its authority.
+    pub(crate) fn follow_chosen_role(&mut self) {
+        let is_current = |chosen: &Chosen| Arc::ptr_eq(&chosen.known, self.settings.known());
+        // The attributes of another role are in the catalog, and are followed between transactions.
+        let is_stable = |chosen: &Chosen| {
+            self.open.is_some()
+                || self.settings.roles.chosen.is_empty() && chosen.authority.user() == self.user
+        };
+        if !self
+            .chosen
+            .as_ref()
+            .is_some_and(|chosen| chosen.is_followed && is_current(chosen) && is_stable(chosen))
+        {
+            self.follow_role();
+            let known = self.settings.known();
+            self.chosen.iter_mut().for_each(|chosen| chosen.is_followed = Arc::ptr_eq(&chosen.known, known));
+        }
     }
 
     /// Updates the setting `is_superuser`.

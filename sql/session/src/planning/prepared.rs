@@ -341,7 +341,9 @@ impl Session {
 
     /// Ends a batch in which no transaction has taken over the locks of [`Self::prepare_and_lock`].
     pub fn release_parse_locks(&mut self) {
-        self.parse_locks = HeldTables::default();
+        if self.parse_locks.transaction_entry.is_some() {
+            self.parse_locks = HeldTables::default();
+        }
     }
 
     /// Prepares a statement that is already parsed.

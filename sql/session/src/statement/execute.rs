@@ -7,7 +7,6 @@ use crate::planning::explain_options::analyzed;
 use crate::transaction::predecessors::{admits_predecessors, is_pipelined, is_row_count};
 use crate::{Prepared, Receiver, Session, StatementResult, Status};
 use futures_util::future::BoxFuture;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use trandb_api::boxed;
@@ -76,7 +75,6 @@ impl Session {
             if is_outermost {
                 self.query.clone_from(&prepared.source);
             }
-            let settings = self.open.is_some().then(|| self.settings.all().clone());
             let controlled = match statement {
                 _ if self.precedes_portals(statement)
                     && let Err(error) = Box::pin(self.start_portals()).await =>
@@ -133,11 +131,9 @@ impl Session {
                 giving_back.await;
             }
             self.query.take_if(|_| is_outermost);
-            // Within a block, a plain statement can change the role only through the settings.
-            let is_plain =
-                matches!(statement, Statement::Query(_) | Statement::Dml(_)) && self.open.is_some();
-            if !is_plain || settings.is_none_or(|before| !Arc::ptr_eq(&before, self.settings.all())) {
-                self.follow_role();
+            match statement {
+                Statement::Query(_) | Statement::Dml(_) if result.is_ok() => self.follow_chosen_role(),
+                _ => self.follow_role(),
             }
             self.note_failure(result)
         })
@@ -293,12 +289,13 @@ impl Session {
     }
 
     /// The read scope of an autocommit query, or `None` if the statement does more than read.
-    async fn read_scope(&self, prepared: &Prepared, statement: &Statement) -> Result<Option<ReadScope>> {
+    async fn read_scope(&mut self, prepared: &Prepared, statement: &Statement) -> Result<Option<ReadScope>> {
         if !matches!(analyzed(statement).unwrap_or(statement), Statement::Query(_)) {
             return Ok(None);
         }
         let catalog = self.catalog(false).await?;
-        let plans = self.planned(prepared, &catalog, false)?;
+        let authority = self.authority_among(&self.shared.database.authority());
+        let plans = self.planned_as(&authority, prepared, &catalog, false)?;
         Ok(match &*plans.generic {
             Planned::Query(query) => *plans.read_scope.get_or_init(|| query.plan.read_scope()),
             _ => None,

@@ -21,7 +21,7 @@ mod tests;
 pub use files::{SPILL_PAGE_BYTES, SpillFile, SpillJob, SpillPage, SpillRead};
 
 use super::savepoints::Saved;
-use super::{Check, Coordinator, check_bytes, write_bytes};
+use super::{Check, Coordinator, Entry, check_bytes, write_bytes};
 use crate::ids::{KeyspaceId, PartitionId};
 use crate::key::EncodedKey;
 use crate::limits::{BATCH_BYTES_MAX, BATCH_WRITES_MAX};
@@ -35,9 +35,9 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 use std::sync::Arc;
 
-/// The memory of a write and of a check besides their keys and values. A check includes its lock at the leader.
-const WRITE_OVERHEAD_BYTES: usize = 160;
-const CHECK_OVERHEAD_BYTES: usize = 320;
+/// The memory of an entry besides its key and value, and that of its lock at the leader.
+const ENTRY_OVERHEAD_BYTES: usize = 240;
+const LOCK_OVERHEAD_BYTES: usize = 128;
 
 /// Files of one tier that are merged into one.
 const FAN_IN: usize = if cfg!(test) { 3 } else { 32 };
@@ -113,7 +113,9 @@ impl Spill {
 impl Coordinator {
     /// Approximate memory usage in bytes.
     fn memory_bytes(&self) -> usize {
-        self.bytes() + WRITE_OVERHEAD_BYTES * self.writes.len() + CHECK_OVERHEAD_BYTES * self.checks.len()
+        self.bytes()
+            + ENTRY_OVERHEAD_BYTES * self.entries.len()
+            + LOCK_OVERHEAD_BYTES * self.entries.check_count()
     }
 
     /// Whether its memory has grown by `bytes_max` since the last spill.
@@ -133,8 +135,9 @@ impl Coordinator {
             self.discards.iter().map(|(keyspace, _)| *keyspace).chain(catalog).collect();
         kept_keyspaces.sort_unstable();
         let mut spill = Spill { kept_keyspaces, keeps_locks: false, locks: BTreeMap::new(), newest_scope: 0 };
-        let locked = self.checks.iter().filter(|(key, check)| check.lock.is_some() && spill.takes(key));
-        let lock_bytes: usize = locked.map(|(key, _)| check_bytes(key) + CHECK_OVERHEAD_BYTES).sum();
+        let locked = self.entries.checks().filter(|(key, check)| check.lock.is_some() && spill.takes(key));
+        let lock_bytes: usize =
+            locked.map(|(key, _)| check_bytes(key) + ENTRY_OVERHEAD_BYTES + LOCK_OVERHEAD_BYTES).sum();
         spill.keeps_locks = lock_bytes < lock_bytes_max;
 
         // A savepoint has saved the state of the scope that changed the key before it did.
@@ -150,15 +153,14 @@ impl Coordinator {
             }
         }
 
-        let mut keys: Vec<&EncodedKey> = self.writes.keys().chain(self.checks.keys()).collect();
-        keys.retain(|key| spill.takes(key));
-        keys.sort();
-        keys.dedup();
-        let mut records = Vec::with_capacity(keys.len());
-        for key in keys {
+        let mut records = Vec::with_capacity(self.entries.len());
+        for (key, Entry { check, write }) in self.entries.iter() {
+            if !spill.takes(key) {
+                continue;
+            }
             let (mut layers, scope) = history.remove(key).unwrap_or_default();
-            let (check, lifetime) = (self.checks.get(key), self.lifetimes.get(key).copied());
-            let write = self.writes.get(key).cloned().map(|value| Written { value, lifetime });
+            let (check, lifetime) = (check.as_ref(), self.lifetimes.get(key).copied());
+            let write = write.clone().map(|value| Written { value, lifetime });
             layers.reserve_exact(1);
             layers.push(Layer { scope, check: check.copied().unwrap_or_default(), write });
             if !spill.takes_check(check) {
@@ -182,10 +184,10 @@ impl Coordinator {
     pub fn end_spill(&mut self, spill: Spill, file: Option<SpillFile>) {
         let mut spilled = self.spilled.take().unwrap_or_default();
         for savepoint in &mut self.savepoints {
-            for (key, mut saved) in std::mem::take(&mut savepoint.keys) {
+            for (key, mut saved) in std::mem::take(&mut savepoint.keys).into_entries() {
                 if spill.takes(&key) {
                     self.read_bytes -= saved.bytes(&key);
-                    if spill.takes_check(self.checks.get(&key)) {
+                    if spill.takes_check(self.entries.get(&key).check.as_ref()) {
                         continue;
                     }
                     (saved.write, saved.lifetime) = (None, None);
@@ -194,20 +196,16 @@ impl Coordinator {
                 savepoint.keys.insert(key, saved);
             }
         }
-        for (key, value) in std::mem::take(&mut self.writes).into_entries() {
+        for (key, mut entry) in std::mem::take(&mut self.entries).into_entries() {
             if spill.takes(&key) {
-                spilled.bytes += write_bytes(&key, value.as_ref());
-                spilled.has_writes = true;
-            } else {
-                self.writes.insert(key, value);
+                if let Some(value) = entry.write.take() {
+                    spilled.bytes += write_bytes(&key, value.as_ref());
+                    spilled.has_writes = true;
+                }
+                let taken = entry.check.take_if(|check| spill.takes_check(Some(check)));
+                spilled.bytes += taken.map_or(0, |_| check_bytes(&key));
             }
-        }
-        for (key, check) in std::mem::take(&mut self.checks).into_entries() {
-            if spill.takes(&key) && spill.takes_check(Some(&check)) {
-                spilled.bytes += check_bytes(&key);
-            } else {
-                self.checks.insert(key, check);
-            }
+            self.entries.insert(key, entry);
         }
         self.lifetimes.retain(|key, _| !spill.takes(key));
 

@@ -130,7 +130,7 @@ impl Twins {
             (plain.own(key), plain.check_of(key)),
             "{key:?}"
         );
-        let in_memory = spilling.checks.get(key).and_then(|check| check.lock);
+        let in_memory = spilling.entries.get(key).check.and_then(|check| check.lock);
         assert!(
             spilling.lock_spans().mode_of(key).max(in_memory) >= plain.lock_of(key),
             "{key:?} is not locked"

@@ -65,4 +65,20 @@ impl KvTransaction {
         coordinator.set_pipelined(self.is_pipelined && &**keyspace != CATALOG);
         coordinator.lock_local(keyspace, key, lock)
     }
+
+    pub(crate) fn write_local(
+        &mut self,
+        keyspace: &KeyspaceName,
+        key: &[u8],
+        value: &mut Option<Bytes>,
+        is_new: bool,
+    ) -> Option<()> {
+        // Some records of the catalog have a lifetime.
+        let coordinator = self.coordinator.as_mut().filter(|_| &**keyspace != CATALOG)?;
+        self.has_locked |= is_new;
+        coordinator.write_local(keyspace, key, value, is_new)?;
+        self.has_written = true;
+        self.note_write(keyspace, key);
+        Some(())
+    }
 }

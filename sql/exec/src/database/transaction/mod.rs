@@ -45,7 +45,7 @@ pub struct KvTransaction {
     /// The transaction's database has no data, so its cursors have no snapshots.
     is_detached: bool,
     snapshots: Snapshots,
-    has_written: bool,
+    pub(crate) has_written: bool,
     /// The values that it has written to the change log, including those that were rolled back.
     logged: u64,
     /// The transaction has asked for a lock, and so may have seen more than its snapshot.
@@ -345,6 +345,12 @@ impl KvTransaction {
             self.logged = self.logged.max(record.number + 1);
             return;
         }
+        self.note_write(keyspace, key);
+        let is_forwarding = &**keyspace == CATALOG && key.starts_with(FORWARDING.as_bytes());
+        *lifetime = is_forwarding.then(|| FORWARDING_LIFETIME.into());
+    }
+
+    fn note_write(&mut self, keyspace: &KeyspaceName, key: &[u8]) {
         if is_reference(keyspace) && !self.has_written_table_of(keyspace) {
             self.written_references.extend(table_of_keyspace(keyspace));
         }
@@ -356,8 +362,6 @@ impl KvTransaction {
         {
             self.keyspaces.insert(keyspace.clone(), id);
         }
-        let is_forwarding = &**keyspace == CATALOG && key.starts_with(FORWARDING.as_bytes());
-        *lifetime = is_forwarding.then(|| FORWARDING_LIFETIME.into());
     }
 
     /// See [`Control`].

@@ -14,7 +14,7 @@ impl SqlTransaction {
     /// Starts a statement. At `READ COMMITTED` it gets a new snapshot.
     pub fn begin_statement(&mut self) {
         self.views.reset();
-        self.has_waited = false;
+        (self.has_waited, self.single_locks) = (false, 0);
         self.destinations.kv.begin_statement();
     }
 

@@ -89,7 +89,7 @@ impl SqlTransaction {
     }
 
     /// [`Self::lock`] for one key.
-    pub(super) fn lock_local(
+    pub(crate) fn lock_local(
         &mut self,
         keyspace: &KeyspaceName,
         key: &[u8],

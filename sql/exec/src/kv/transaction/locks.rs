@@ -47,7 +47,17 @@ impl SqlTransaction {
         {
             return Immediate::ready(Ok(vec![value]));
         }
-        Immediate::waiting(|| async move {
+        Immediate::Waiting(self.wait_for_lock(keyspace, keys, lock))
+    }
+
+    /// [`Self::lock`] without the attempt that needs no future.
+    pub(crate) fn wait_for_lock<'a>(
+        &'a mut self,
+        keyspace: &'a KeyspaceName,
+        keys: &'a [Bytes],
+        lock: Lock,
+    ) -> BoxFuture<'a, Result<Values>> {
+        boxed(|| async move {
             self.flush_keys(keyspace, keys).await?;
             let values = self.wait_for(keyspace, keys, lock).await?;
             if values.iter().any(Option::is_some) {

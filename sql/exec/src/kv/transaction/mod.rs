@@ -85,6 +85,8 @@ pub struct SqlTransaction {
     pub locks: TransactionLocks,
     /// New keys that were locked.
     locked_new: usize,
+    /// Those that the running statement has locked one by one.
+    single_locks: usize,
     buffered: Vec<(Mutation, Option<DuplicateError>)>,
     /// The position of each key among the buffered writes.
     buffer_positions: HashTable<usize>,
@@ -140,6 +142,7 @@ impl SqlTransaction {
             views: Views::default(),
             locks,
             locked_new: 0,
+            single_locks: 0,
             buffered: Vec::new(),
             buffer_positions: HashTable::new(),
             first_new: None,

@@ -6,7 +6,7 @@ use bytes::Bytes;
 use trandb_sql_catalog::encoding::LARGE_VALUES;
 use trandb_sql_catalog::store::{CATALOG, KeyspaceName, Range, ReadMode, is_temporary};
 use trandb_sql_types::error::Result;
-use xxhash_rust::xxh3::xxh3_128;
+use xxhash_rust::xxh3::xxh3_64;
 
 /// Beyond this many keys, a keyspace counts as scanned instead.
 const KEYS_MAX: usize = 1024;
@@ -18,7 +18,7 @@ const USUAL_KEY_BYTES: usize = 16;
 #[derive(Default)]
 pub(super) struct PointReads {
     /// The keyspace of each read, the position of its key in `keys`, and the hash of its value.
-    values: Vec<(KeyspaceName, std::ops::Range<usize>, Option<u128>)>,
+    values: Vec<(KeyspaceName, std::ops::Range<usize>, Option<u64>)>,
     keys: Vec<u8>,
     scanned: LazySet<KeyspaceName>,
 }
@@ -42,7 +42,7 @@ impl PointReads {
             self.values.reserve(USUAL_KEYS);
         }
         self.keys.extend_from_slice(key);
-        self.values.push((keyspace.clone(), start..self.keys.len(), value.map(xxh3_128)));
+        self.values.push((keyspace.clone(), start..self.keys.len(), value.map(xxh3_64)));
     }
 
     /// Forgets all but the first reads.
@@ -105,7 +105,7 @@ impl SqlTransaction {
             .into_iter()
             .zip(seen)
             .zip(current?)
-            .filter(|((_, seen), now)| *seen != now.as_deref().map(xxh3_128))
+            .filter(|((_, seen), now)| *seen != now.as_deref().map(xxh3_64))
         {
             let end = Some([&key[..], &[0]].concat().into());
             let own = Range {

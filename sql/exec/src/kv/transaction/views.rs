@@ -197,18 +197,20 @@ impl Views {
             || self.enclosing.iter().any(|view| view.may_read(keyspace))
     }
 
-    /// Records that a key is about to be written. `buffered` is its value in the write buffer.
+    /// Records that a key is about to be written. `buffered` is its value in the write buffer. Returns whether a view needs its before-image.
     pub(super) fn note_write(
         &mut self,
         keyspace: &KeyspaceName,
         key: &Bytes,
         buffered: Option<&Option<Bytes>>,
-    ) {
+    ) -> bool {
         self.drop_closed_cursors();
+        let mut is_needed = false;
         let own = Some(&mut self.current).filter(|view| view.hides_own_writes);
         let cursors = self.cursors.iter_mut().map(|(_, view)| view);
         for view in self.enclosing.iter_mut().chain(cursors).chain(own).filter(|view| view.may_read(keyspace))
         {
+            is_needed = true;
             view.images.note_keyspace(keyspace);
             let pending = view.pending.entry(keyspace.clone()).or_default();
             match buffered {
@@ -217,6 +219,7 @@ impl Views {
                 None => drop(pending.insert(key.clone())),
             }
         }
+        is_needed
     }
 
     pub(super) fn has_pending(&self) -> bool {

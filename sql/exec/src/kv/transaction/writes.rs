@@ -1,6 +1,7 @@
-//! The write buffer, which lets a thousand rows take one request.
+//! Writes. Most go straight to the key's entry at the coordinator. The others wait in a buffer, so that a thousand new keys take one lock
+//! request, and so that their before-images are read together.
 //!
-//! Writes that can be rejected are flushed by the end of their statement, and others by the commit, unless a read needs them earlier.
+//! Buffered writes that can be rejected are flushed by the end of their statement, and others by the commit, unless a read needs them earlier.
 
 use super::{Key, SqlTransaction};
 use bytes::Bytes;
@@ -9,7 +10,7 @@ use futures_util::future::BoxFuture;
 use std::hash::BuildHasher;
 use trandb_api::{Immediate, boxed};
 use trandb_sql_catalog::encoding::LARGE_VALUES;
-use trandb_sql_catalog::store::{DuplicateError, KeyspaceName, Lock, Mutation, table_of_keyspace};
+use trandb_sql_catalog::store::{DuplicateError, KeyspaceName, Mutation, table_of_keyspace};
 use trandb_sql_types::error::Result;
 
 /// The limit on buffered writes.
@@ -27,6 +28,9 @@ const DEFERRED_BYTES_MAX: usize = 32 << 10;
 /// New keys that a transaction locks. A large `COPY` would need much memory for more. Further keys are only checked, again at the commit.
 pub(super) const LOCKED_NEW_MAX: usize = 10_000;
 
+/// The new keys that a statement locks one by one. Further ones are cheaper in batches.
+const SINGLE_LOCKS_MAX: usize = 32;
+
 /// New keys without a lock that are remembered up to the commit.
 const NEW_MAX: usize = 1024;
 
@@ -42,7 +46,7 @@ impl SqlTransaction {
             self.flush().await?;
             for same in mutations.chunk_by(|left, right| left.keyspace == right.keyspace) {
                 if self.views.needs_before_images(&same[0].keyspace) {
-                    same.iter().for_each(|put| self.views.note_write(&put.keyspace, &put.key, None));
+                    same.iter().for_each(|put| _ = self.views.note_write(&put.keyspace, &put.key, None));
                 }
             }
             self.read_before_images().await?;
@@ -60,17 +64,18 @@ impl SqlTransaction {
         self.put(keyspace, key, value, None)
     }
 
-    /// Buffers a write until [`Self::flush`] at the latest. With `duplicate_error`, the key must be new. Outside of a session nothing is buffered.
+    /// Writes a key, by [`Self::flush`] at the latest. With `duplicate_error`, which is called only if the write has to wait, the key must be new. Outside of a session nothing is buffered.
     /// Fails if this write or a buffered one has failed.
     pub fn put<'a>(
         &'a mut self,
         keyspace: &'a KeyspaceName,
         key: Bytes,
-        value: Option<Bytes>,
-        duplicate_error: Option<DuplicateError>,
+        mut value: Option<Bytes>,
+        duplicate_error: Option<&(dyn Fn() -> DuplicateError + Sync)>,
     ) -> Immediate<'a, Result<()>> {
         self.effects += 1;
         if self.session.is_none() {
+            let duplicate_error = duplicate_error.map(|make| make());
             return Immediate::waiting(|| async move {
                 let done = self
                     .destinations
@@ -92,7 +97,13 @@ impl SqlTransaction {
         self.destinations.kv.note_keys(keyspace, [&key]);
         self.locks.note_write(keyspace, &key);
         let position = self.buffer_position(keyspace, &key);
-        self.views.note_write(keyspace, &key, position.map(|position| &self.buffered[position].0.value));
+        let buffered = position.map(|position| &self.buffered[position].0.value);
+        if !self.views.note_write(keyspace, &key, buffered)
+            && position.is_none()
+            && self.write_local(keyspace, &key, &mut value, duplicate_error.is_some()).is_some()
+        {
+            return Immediate::ready(Ok(()));
+        }
         // A key that the transaction has just deleted is free, and others cannot take it before the commit.
         if let Some(position) = position
             && let (buffered, None) = &mut self.buffered[position]
@@ -103,6 +114,7 @@ impl SqlTransaction {
             return Immediate::ready(Ok(()));
         }
 
+        let duplicate_error = duplicate_error.map(|make| make());
         let put = Mutation::new(keyspace.clone(), key, value, duplicate_error.is_some());
         if self.is_buffer_full() || position.is_some() {
             return Immediate::waiting(|| async move {
@@ -113,6 +125,28 @@ impl SqlTransaction {
         }
         self.buffer(put, duplicate_error);
         Immediate::ready(Ok(()))
+    }
+
+    /// Passes a write to the coordinator, if that needs no future.
+    fn write_local(
+        &mut self,
+        keyspace: &KeyspaceName,
+        key: &[u8],
+        value: &mut Option<Bytes>,
+        is_new: bool,
+    ) -> Option<()> {
+        // New keys are locked in the order of their writes.
+        let may_lock = self.first_new.is_none()
+            && !self.has_waited
+            && self.single_locks < SINGLE_LOCKS_MAX
+            && self.locked_new < LOCKED_NEW_MAX;
+        if is_new && !may_lock || self.destinations.is_private(keyspace) {
+            return None;
+        }
+        self.destinations.kv.write_local(keyspace, key, value, is_new)?;
+        self.single_locks += usize::from(is_new);
+        self.locked_new += usize::from(is_new);
+        Some(())
     }
 
     fn is_buffer_full(&self) -> bool {
@@ -147,7 +181,7 @@ impl SqlTransaction {
     /// Flushes them if one could be a duplicate key.
     pub fn flush_inserts(&mut self) -> Immediate<'_, Result<()>> {
         match self.first_new {
-            Some(_) if self.defers_flush() => self.check_new(),
+            Some(_) if self.defers_flush() => Immediate::waiting(|| self.check_new()),
             Some(_) => self.flush(),
             None => Immediate::ready(Ok(())),
         }
@@ -192,7 +226,7 @@ impl SqlTransaction {
 
     /// Whether the whole transaction is a write of one key.
     pub(super) fn is_one_write(&self) -> bool {
-        self.has_one_statement && self.buffered.len() == 1
+        self.has_one_statement && self.buffered.len() == 1 && !self.destinations.kv.has_written
     }
 
     /// Flushes the buffer, together with the commit if possible.
@@ -242,32 +276,12 @@ impl SqlTransaction {
     }
 
     /// Whether [`Self::check_new`] may replace a flush. A function's next statement usually adds to the buffer.
-    pub(super) fn defers_flush(&self) -> bool {
+    fn defers_flush(&self) -> bool {
         self.views.is_in_function() && self.bytes < DEFERRED_BYTES_MAX && self.locked_new < LOCKED_NEW_MAX
     }
 
     /// Locks the buffered keys that must be new. Their writes stay buffered, and can no longer be duplicates.
-    pub(super) fn check_new(&mut self) -> Immediate<'_, Result<()>> {
-        // Free keys are locked in order, up to the first one that is busy, exists or is on another node.
-        while let Some((put, duplicate_error)) =
-            self.first_new.and_then(|position| self.buffered.get_mut(position))
-        {
-            if put.is_new {
-                let is_local = !self.has_waited && !self.destinations.is_private(&put.keyspace);
-                if !is_local
-                    || self.destinations.kv.lock_local(&put.keyspace, &put.key, Lock::Absent) != Some(None)
-                {
-                    return Immediate::waiting(|| self.wait_for_new());
-                }
-                (put.is_new, *duplicate_error, self.locked_new) = (false, None, self.locked_new + 1);
-            }
-            self.first_new = self.first_new.map(|position| position + 1);
-        }
-        self.first_new = None;
-        Immediate::ready(Ok(()))
-    }
-
-    async fn wait_for_new(&mut self) -> Result<()> {
+    async fn check_new(&mut self) -> Result<()> {
         let first = self.first_new.unwrap_or_default();
         let mut new: Vec<Mutation> =
             self.buffered[first..].iter().filter(|(put, _)| put.is_new).map(|(put, _)| put.clone()).collect();

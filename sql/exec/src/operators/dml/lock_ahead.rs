@@ -3,6 +3,7 @@
 //! The request carries the scan's filter, which includes the table's policies. So it locks, and waits for, only rows that the scan returns.
 
 use super::large::read_locked;
+use super::movement::is_same_row;
 use super::write::own_version;
 use crate::operators::keys::{Keys, build_key, keys_of};
 use crate::operators::pushdown::row_filter;
@@ -12,7 +13,7 @@ use std::slice::from_ref;
 use std::time::Duration;
 use trandb_sql_catalog::encoding::KeyBuilder;
 use trandb_sql_catalog::row_patch::RowPatch;
-use trandb_sql_catalog::store::{LockMode, LockRequest, LockResult, ReadMode};
+use trandb_sql_catalog::store::{Lock, LockMode, LockRequest, LockResult, ReadMode};
 use trandb_sql_catalog::stored::StoredRow;
 use trandb_sql_expr::plan::{Expr, KeyValues, LockWait, LockedTable, Scan, TargetKind};
 use trandb_sql_types::error::Result;
@@ -63,8 +64,6 @@ pub(super) async fn lock_remote_rows(
 
 /// A row that a statement has locked by its key.
 pub(super) struct KeyedRow {
-    /// The row as the scan returns it.
-    pub(super) found: Row,
     pub(super) row: StoredRow,
     /// The stored form, if only the columns of a [`RowPatch`] were decoded.
     pub(super) patched: Option<Bytes>,
@@ -77,25 +76,22 @@ async fn filtered(
     value: Option<Bytes>,
     exec: &mut Exec<'_>,
 ) -> Result<Option<KeyedRow>> {
-    let keyed = match (value, patch) {
+    let mut keyed = match (value, patch) {
         (Some(stored), Some(patch)) if RowPatch::applies_to(&stored) => {
-            let (found, row) = patch.read(key, &stored)?;
-            KeyedRow { found, row, patched: Some(stored) }
+            KeyedRow { row: patch.read(key, &stored)?, patched: Some(stored) }
         }
-        (value, _) => {
-            let Some(row) = read_locked(&scan.table, key, value, |column| scan.loads(column), exec).await?
-            else {
-                return Ok(None);
-            };
-            KeyedRow {
-                found: row.values.iter().cloned().chain([row.version.into()]).collect(),
-                row,
-                patched: None,
-            }
-        }
+        (value, _) => match read_locked(&scan.table, key, value, |column| scan.loads(column), exec).await? {
+            Some(row) => KeyedRow { row, patched: None },
+            None => return Ok(None),
+        },
     };
-    let filter = scan.filter.as_ref().filter(|_| !scan.facts().is_filter_implied);
-    Ok(exec.condition_holds(filter, &keyed.found).await?.then_some(keyed))
+    let Some(filter) = scan.filter.as_ref().filter(|_| !scan.facts().is_filter_implied) else {
+        return Ok(Some(keyed));
+    };
+    keyed.row.values.push(keyed.row.version.into());
+    let passes = exec.of_row(filter, &keyed.row.values).await?.is_true();
+    keyed.row.values.pop();
+    Ok(passes.then_some(keyed))
 }
 
 /// The result of a lock request for a row whose latest version fails the scan's filter. None if it passes.
@@ -110,6 +106,29 @@ async fn unless_passing(
     let value = value?;
     let passes = filtered(read, key.clone(), value.clone(), exec).await?.is_some();
     Ok((!passes).then_some(LockResult::Latest { value, is_locked: false }))
+}
+
+/// The latest version of a row for which the statement has waited, unless another row has taken its key. A filter on the key needs no recheck.
+async fn after_wait(
+    (scan, patch): (&Scan, &RowPatch),
+    key: &Bytes,
+    mode: LockMode,
+    exec: &mut Exec<'_>,
+) -> Result<LockResult> {
+    let keyspace = &scan.table.rows.keyspace;
+    let is_plain = |stored: &Bytes| RowPatch::applies_to(stored);
+    let Some(seen) = exec.store.get(keyspace, key, ReadMode::Snapshot).await?.filter(is_plain) else {
+        return Ok(LockResult::Done);
+    };
+    let Some(latest) = exec.lock(keyspace, key, Lock::Present(mode)).await?.filter(is_plain) else {
+        return Ok(LockResult::Done);
+    };
+    let (seen, newest) = (patch.read(key.clone(), &seen)?, patch.read(key.clone(), &latest)?);
+    exec.sequence_values().expire_reserves();
+    Ok(match is_same_row(&scan.table, (key, seen.version), &newest) {
+        true => LockResult::Latest { value: Some(latest), is_locked: true },
+        false => LockResult::Done,
+    })
 }
 
 /// Locks the rows that a statement names by their primary keys.
@@ -146,9 +165,13 @@ pub(super) async fn lock_by_key(
                 LockResult::Latest { value, is_locked: true }
             }
             None => {
-                exec.store
-                    .lock_ahead(LockRequest::Rows { keyspace, keys, mode, filter: None, wait, tries_latest })
-                    .await?
+                let ahead = LockRequest::Rows { keyspace, keys, mode, filter: None, wait, tries_latest };
+                match (exec.store.lock_ahead(ahead).await?, read) {
+                    (LockResult::Done, (scan, Some(patch))) if scan.facts().tests_only_key => {
+                        Box::pin(after_wait((scan, patch), &key, mode, exec)).await?
+                    }
+                    (locked, _) => locked,
+                }
             }
         };
         (Some(key), locked)
@@ -198,9 +221,10 @@ pub(in crate::operators) async fn lock_result_row(
         return Ok(None);
     }
     let Some(found) = lock_by_key((scan, None), locked.mode, true, exec).await? else { return Ok(None) };
-    let Some(KeyedRow { found, row, .. }) = found else { return Ok(Some(None)) };
+    let Some(KeyedRow { mut row, .. }) = found else { return Ok(Some(None)) };
     if row.version.xmin() != own_version(exec).xmin() {
         exec.store.0.transaction_locks().note_unchanged_row(&scan.table.rows.keyspace, &row.key);
     }
-    Ok(Some(Some(found)))
+    row.values.push(row.version.into());
+    Ok(Some(Some(row.values)))
 }

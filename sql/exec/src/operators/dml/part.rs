@@ -76,7 +76,7 @@ impl<'a> Part<'a> {
         plan: &Plan,
         mode: LockMode,
         exec: &mut Exec<'_>,
-    ) -> Result<Option<Option<(Row, Locked)>>> {
+    ) -> Result<Option<Option<Locked>>> {
         let (Plan::Scan(scan), TargetKind::Table, true) = (plan, self.change.target, self.is_whole_statement)
         else {
             return Ok(None);
@@ -87,11 +87,9 @@ impl<'a> Part<'a> {
             is_only_read && scan.facts().reads_one_key && !change_log::is_logged(&change.table, exec);
         let patch = may_patch.then(|| change.patch()).flatten();
         Ok(match lock_by_key((scan, patch), mode, is_only_read, exec).await? {
-            Some(Some(KeyedRow { found, row, patched }))
-                if !is_touched(&change.table, &row, exec).await? =>
-            {
+            Some(Some(KeyedRow { row, patched })) if !is_touched(&change.table, &row, exec).await? => {
                 self.writer.patched = patch.zip(patched);
-                Some(Some((found, Locked { member: self.writer.members.root.clone(), row, rewrites })))
+                Some(Some(Locked { member: self.writer.members.root.clone(), row, rewrites }))
             }
             other => other.map(|_| None),
         })
@@ -104,7 +102,11 @@ impl<'a> Part<'a> {
         exec: &mut Exec<'_>,
     ) -> Result<()> {
         match self.lock_named_row(found, LockMode::Exclusive, exec).await? {
-            Some(Some((found, old))) => self.delete(old, found, exec).await,
+            Some(Some(old)) => {
+                let returned = self.change.returning.as_ref().map(|_| &old.row.values[..]);
+                let found = returned.map(|values| [values, &[old.row.version.into()]].concat());
+                self.delete(old, found.unwrap_or_default(), exec).await
+            }
             Some(None) => Ok(()),
             None => {
                 boxed(|| async move {
@@ -127,8 +129,12 @@ impl<'a> Part<'a> {
         exec: &mut Exec<'_>,
     ) -> Result<()> {
         match self.lock_named_row(found, LockMode::Update, exec).await? {
-            Some(Some((found, mut old))) => {
-                let row = assigned(assignments, &old, &found, exec).await?;
+            Some(Some(mut old)) => {
+                // With its version, it is the row that the scan would return.
+                old.row.values.push(old.row.version.into());
+                let mut row = assigned(assignments, &old, &old.row.values, exec).await?;
+                row.pop();
+                old.row.values.pop();
                 let row = self.writer.update(&mut old, row, exec).await?;
                 self.output(row, &[], exec).await
             }

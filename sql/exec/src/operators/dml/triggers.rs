@@ -306,8 +306,8 @@ pub(super) fn capture(
 
 /// Fires the statement's `AFTER` triggers, or defers them.
 pub(super) async fn fire_queued(exec: &mut Exec<'_>) -> Result<()> {
-    let TriggerQueue { mut causes, statements, transitions, .. } =
-        *exec.pending().triggers.take().unwrap_or_default();
+    let Some(queue) = exec.pending().triggers.take() else { return Ok(()) };
+    let TriggerQueue { mut causes, statements, transitions, .. } = *queue;
     let transitions: BTreeMap<Operation, Transition<Arc<TransitionTable>>> = transitions
         .into_iter()
         .map(|(operation, (old, new))| (operation, (old.into(), new.into())))

@@ -154,20 +154,9 @@ pub(in crate::operators) fn duplicate(table: &Table, index: &Index, row: &[Value
 }
 
 /// The duplicate key error for a new row. `index` is the position of a secondary index, or `None` for the primary one.
-fn duplicate_key_error(table: &Arc<Table>, index: Option<usize>, row: &Arc<[Value]>) -> DuplicateError {
-    let (table, row) = (table.clone(), row.clone());
+fn duplicate_key_error(table: &Arc<Table>, index: Option<usize>, row: &[Value]) -> DuplicateError {
+    let (table, row) = (table.clone(), row.to_vec());
     Box::new(move || duplicate(&table, index.map_or(&table.rows, |place| &table.indexes[place]), &row))
-}
-
-/// Adds a row to the index at this position.
-pub(super) async fn index_row(
-    table: &Arc<Table>,
-    place: usize,
-    row: &Arc<[Value]>,
-    key: &Bytes,
-    exec: &mut Exec<'_>,
-) -> Result<()> {
-    insert_entries(table, place, row, entries(table, &table.indexes[place], row, key), exec).await
 }
 
 /// Removes a row from an index.
@@ -183,7 +172,7 @@ pub(in crate::operators) async fn unindex_row(
 async fn insert_entries(
     table: &Arc<Table>,
     place: usize,
-    row: &Arc<[Value]>,
+    row: &[Value],
     entries: Vec<Entry>,
     exec: &mut Exec<'_>,
 ) -> Result<()> {
@@ -195,8 +184,8 @@ async fn insert_entries(
         if index.is_automatic && !super::automatic::is_maintained(index, &entry, exec).await? {
             continue;
         }
-        let duplicate_error = entry.is_unique().then(|| duplicate_key_error(table, Some(place), row));
-        exec.store.put(&index.keyspace, entry.key, Some(entry.value), duplicate_error).await?;
+        let (is_new, error) = (entry.is_unique(), || duplicate_key_error(table, Some(place), row));
+        exec.store.put(&index.keyspace, entry.key, Some(entry.value), is_new.then_some(&error)).await?;
     }
     Ok(())
 }
@@ -254,14 +243,13 @@ pub(in crate::operators) async fn insert_version(
     let Encoded { row: value, writes } = split(table, &key, value, &|| Some(large::salt(table, &key, exec)))?;
     large::write_values(table, writes, exec).await?;
     // A generated row ID is always unique.
-    if !table.has_primary_key() && table.indexes.is_empty() {
-        return exec.store.put(&table.rows.keyspace, key, Some(value), None).await;
+    let (is_new, error) = (table.has_primary_key(), || duplicate_key_error(table, None, row));
+    if table.indexes.is_empty() {
+        return exec.store.put(&table.rows.keyspace, key, Some(value), is_new.then_some(&error)).await;
     }
-    let row = Arc::from(row);
-    let duplicate_error = table.has_primary_key().then(|| duplicate_key_error(table, None, &row));
-    exec.store.put(&table.rows.keyspace, key.clone(), Some(value), duplicate_error).await?;
-    for place in 0..table.indexes.len() {
-        index_row(table, place, &row, &key, exec).await?;
+    exec.store.put(&table.rows.keyspace, key.clone(), Some(value), is_new.then_some(&error)).await?;
+    for (place, index) in table.indexes.iter().enumerate() {
+        insert_entries(table, place, row, entries(table, index, row, &key), exec).await?;
     }
     Ok(())
 }
@@ -314,11 +302,11 @@ pub(super) async fn update(
         Box::pin(movement::record(table, before, Some(&key), exec)).await?;
         exec.store.put(&table.rows.keyspace, before.key.clone(), None, None).await?;
     }
-    let duplicate_error = is_moved.then(|| duplicate_key_error(table, None, &Arc::from(row)));
+    let error = || duplicate_key_error(table, None, row);
     if table.indexes.is_empty() || keeps_keys(patched) {
-        return exec.store.put(&table.rows.keyspace, key, Some(value), duplicate_error).await;
+        return exec.store.put(&table.rows.keyspace, key, Some(value), is_moved.then_some(&error)).await;
     }
-    exec.store.put(&table.rows.keyspace, key.clone(), Some(value), duplicate_error).await?;
+    exec.store.put(&table.rows.keyspace, key.clone(), Some(value), is_moved.then_some(&error)).await?;
     for (place, index) in table.indexes.iter().enumerate() {
         if !is_moved && is_kept(index) {
             continue;
@@ -333,7 +321,7 @@ pub(super) async fn update(
         remove_common(&mut old, &mut new);
         delete_entries(index, old, exec).await?;
         if !new.is_empty() {
-            insert_entries(table, place, &Arc::from(row), new, exec).await?;
+            insert_entries(table, place, row, new, exec).await?;
         }
     }
     Ok(())
