@@ -13,7 +13,7 @@ use std::sync::OnceLock;
 /// The most entries without a write that a search for writes may pass. Few in tests, so that both searches run.
 const PASSED_MAX: usize = if cfg!(test) { 2 } else { 64 };
 
-/// What a transaction has done with one key since its last spill.
+/// The lock, commit conditions and write of one key, since the transaction's last spill.
 #[derive(Debug, Default, Clone)]
 pub(super) struct Entry {
     pub(super) check: Option<Check>,

@@ -85,7 +85,7 @@ pub struct SqlTransaction {
     pub locks: TransactionLocks,
     /// New keys that were locked.
     locked_new: usize,
-    /// Those that the running statement has locked one by one.
+    /// The number of new keys that the running statement has locked one by one.
     single_locks: usize,
     buffered: Vec<(Mutation, Option<DuplicateError>)>,
     /// The position of each key among the buffered writes.
