@@ -87,6 +87,7 @@ impl Load {
     }
 
     /// Counts reads. `key` is one of their keys.
+    #[inline]
     pub(crate) fn read(&self, count: usize, key: Option<&EncodedKey>) {
         self.count(&self.reads, count, key);
     }

@@ -111,16 +111,19 @@ impl ReplicaState {
     }
 
     /// Reads the replica under a shared lock. Also None while a turn is running or waiting for the lock.
+    #[inline(always)]
     pub(crate) fn core_now<T>(&self, visit: impl FnOnce(&Replica<WaitingCaller>) -> T) -> Option<T> {
         self.try_briefly(|| self.core.try_read().ok())?.as_ref().map(visit)
     }
 
     /// Changes the replica, unless it is in use.
+    #[inline(always)]
     pub(crate) fn change_now<T>(&self, change: impl FnOnce(&mut Replica<WaitingCaller>) -> T) -> Option<T> {
         self.try_briefly(|| self.core.try_write().ok())?.as_mut().map(change)
     }
 
     /// Waits for another session to release the lock. That is quicker than the alternative, a request for the next turn.
+    #[inline(always)]
     fn try_briefly<G>(&self, try_lock: impl Fn() -> Option<G>) -> Option<G> {
         for _ in 0..ATTEMPTS_MAX {
             let guard = try_lock();

@@ -114,6 +114,7 @@ impl Spiller {
     }
 
     /// Whether [`Self::spill`] should precede the next operation.
+    #[inline]
     pub(super) fn is_due(&self, kv: &KvClient, core: &Coordinator, memory: Option<&Charge>) -> bool {
         let is_short = core.has_spilled() && kv.context.budgets.memory.is_short();
         let bytes_max = if is_short { self.bytes_max.div_ceil(SHORT_SHARE) } else { self.bytes_max };

@@ -176,6 +176,7 @@ impl SqlHandle {
         }
     }
 
+    #[inline]
     fn is_open(&self) -> bool {
         !self.handle.idle.has_ended() && !self.handle.is_dead()
     }
@@ -212,12 +213,14 @@ impl SqlHandle {
     }
 
     /// Copies what the session asks for between operations.
+    #[inline]
     fn leave(&self, open: &OpenTransaction) {
         self.has_reused_values.store(open.core.has_reused_values(), Ordering::Relaxed);
         self.has_predecessors.store(open.core.has_predecessors(), Ordering::Relaxed);
     }
 
     /// Attempts an operation of [`local`]. A traced statement takes the general form. So does a read or a lock of a task that must yield.
+    #[inline]
     fn run_local<T>(
         &self,
         adds: Option<usize>,

@@ -216,7 +216,7 @@ pub(super) struct LocalReplicas<'a> {
 }
 
 impl LocalStorage for LocalReplicas<'_> {
-    #[inline]
+    #[inline(always)]
     fn admitted_route(&mut self, name: &KeyspaceName, locks: bool) -> Option<Route> {
         Admission::of(self.kv).local_route((self.routes, name), locks, self.request, |keyspace, table| {
             self.keyspaces.check_use(name, keyspace, table, |_| {}).is_ok()
@@ -236,6 +236,7 @@ impl LocalStorage for LocalReplicas<'_> {
         self.kv.scan_whole_local(only, scan)
     }
 
+    #[inline]
     fn admit_local(&mut self, key: &EncodedKey, value: &Bytes) -> Option<()> {
         let (Routes { table, full, impaired, .. }, context) = (self.routes, &self.kv.context);
         let bytes = key.as_bytes().len() + value.len();

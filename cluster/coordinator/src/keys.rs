@@ -16,7 +16,7 @@ fn written(value: Bytes) -> Versioned {
     Versioned { value, version: OWN_VERSION, ends: None }
 }
 
-#[inline]
+#[inline(always)]
 pub(super) fn encode_in(keyspace: KeyspaceId, key: &[u8]) -> Result<EncodedKey, Error> {
     keyspace.keys().check(key)?;
     Ok(EncodedKey::from_parts(keyspace, key))
@@ -90,6 +90,7 @@ impl ReadTime {
 }
 
 /// The timestamp of a statement's reads in a mode.
+#[inline]
 pub(super) fn time_of(core: &Coordinator, mode: ReadMode) -> Timestamp {
     if mode.is_at_snapshot() { core.read_at() } else { core.checks_at() }
 }

@@ -47,7 +47,7 @@ pub trait LocalStorage {
 }
 
 /// Runs an attempt, and counts its operations only if it succeeds.
-#[inline]
+#[inline(always)]
 fn counted<T>(
     core: &mut Coordinator,
     ops: usize,
@@ -65,6 +65,7 @@ fn counted<T>(
 }
 
 /// See [`sql::read`](crate::sql::read).
+#[inline]
 pub fn read(
     storage: &mut impl LocalStorage,
     core: &mut Coordinator,
@@ -82,7 +83,7 @@ pub fn read(
 }
 
 /// Passes the gets of some keys to `read`, unless they are too many.
-#[inline]
+#[inline(always)]
 pub fn with_gets(
     (keyspace, keys): (KeyspaceId, LocalKeys<'_, '_>),
     at: Option<Timestamp>,
@@ -121,6 +122,7 @@ pub fn range_scan(keyspace: KeyspaceId, range: &Range, is_reverse: bool, at: Tim
     })
 }
 
+#[inline(always)]
 fn get_all(
     storage: &mut impl LocalStorage,
     core: &mut Coordinator,
@@ -138,17 +140,35 @@ fn get_all(
     if time == ReadTime::New {
         core.set_check_time(storage.local_timestamp()?);
     }
-    let (statement_at, mut known) = (keys::time_of(core, mode), Vec::new());
-    for get in gets.iter_mut().filter(|_| time != ReadTime::Latest) {
+    let statement_at = keys::time_of(core, mode);
+    if time == ReadTime::Latest || !visit_known(core, gets, statement_at, visit) {
+        storage.read_local(only, gets, visit)?;
+    }
+    for get in gets {
+        core.record_read(get.key(), core.get_at(get.key(), statement_at)).ok()?;
+    }
+    Some(())
+}
+
+/// Gives gets their timestamps, and visits their values if the transaction knows them all.
+fn visit_known(
+    core: &Coordinator,
+    gets: &mut [KeyOp],
+    statement_at: Timestamp,
+    visit: VisitValue<'_>,
+) -> bool {
+    let mut known = Some(Vec::new());
+    for get in gets {
         if let KeyOp::Get { key, at } = get {
-            known.extend(core.known_at(key, *at.insert(core.get_at(key, statement_at))));
+            let at = *at.insert(core.get_at(key, statement_at));
+            known = known.and_then(|mut known| {
+                known.push(core.known_at(key, at)?);
+                Some(known)
+            });
         }
     }
-    match known.len() == gets.len() {
-        true => known.iter().for_each(|found| visit(found.as_ref().map(|found| &found.value[..]))),
-        false => storage.read_local(only, gets, visit)?,
-    }
-    gets.iter().map(KeyOp::key).try_for_each(|key| core.record_read(key, core.get_at(key, statement_at)).ok())
+    known.iter().flatten().for_each(|found| visit(found.as_ref().map(|found| &found.value[..])));
+    known.is_some()
 }
 
 /// See [`sql::scan`](crate::sql::scan).
@@ -187,11 +207,13 @@ pub fn scan(
 }
 
 /// Whether it may lock and write. One with a single snapshot must have taken that.
+#[inline]
 fn may_change(core: &Coordinator) -> bool {
     !(core.is_read_only() || core.has_one_snapshot() && core.needs_snapshot())
 }
 
 /// See [`sql::lock`](crate::sql::lock).
+#[inline]
 pub fn lock(
     storage: &mut impl LocalStorage,
     core: &mut Coordinator,
@@ -240,6 +262,7 @@ fn lock_key(
 }
 
 /// See [`Transaction::write_local`](trandb_api::txn::Transaction::write_local).
+#[inline]
 pub fn write(
     storage: &mut impl LocalStorage,
     core: &mut Coordinator,

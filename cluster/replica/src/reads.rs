@@ -375,6 +375,7 @@ impl<C: Caller> Replica<C> {
     }
 
     /// Whether this leader can serve reads without a turn.
+    #[inline]
     pub fn may_read_inline(&self, ops: &[KeyOp], now: Duration, lease: Duration) -> bool {
         let is_clear = |op: &KeyOp| {
             !op.is_write() && self.state.intent(op.key()).is_none_or(|by| self.is_decided(op.key(), by.txn))
@@ -391,6 +392,7 @@ impl<C: Caller> Replica<C> {
     }
 
     /// The same for several, without a copy. See [`PartitionState::visit_values`].
+    #[inline]
     pub fn visit_values(&self, gets: &[KeyOp], visit: &mut dyn FnMut(Option<&[u8]>)) -> Option<()> {
         gets.iter()
             .all(|get| self.committed_intent(get.key()).is_none())

@@ -72,8 +72,8 @@ pub(super) fn closed(ranges: &[ReadRange]) -> Vec<KeyspaceId> {
 impl PartitionState {
     /// Whether the key belongs to a dropped keyspace.
     pub fn is_dropped(&self, key: &EncodedKey) -> bool {
-        (!self.dropped.is_empty() || !self.purged.forgotten.is_empty())
-            && (self.dropped.contains_key(&key.keyspace()) || self.purged.forgotten.contains(key.keyspace()))
+        let keyspace = key.keyspace();
+        (self.dropped.contains_key(&keyspace) || self.purged.forgotten.contains(keyspace))
             && !is_planted(Planted::OldMapTaken)
     }
 

@@ -52,10 +52,6 @@ impl PartitionState {
     /// Visits the values of gets, as they are stored. It gives up at one that is on disk, may have expired or is too old, and after
     /// [`VISITED_BYTES_MAX`].
     pub fn visit_values(&self, gets: &[KeyOp], visit: &mut dyn FnMut(Option<&[u8]>)) -> Option<()> {
-        let mut keyspaces = gets.chunk_by(|left, right| left.key().keyspace() == right.key().keyspace());
-        if keyspaces.any(|gets| self.is_dropped(gets[0].key())) {
-            return None;
-        }
         let mut bytes_left = VISITED_BYTES_MAX;
         let mut visit_one = |get: &KeyOp, found: Found| {
             let KeyOp::Get { at, .. } = get else { return None };
@@ -72,7 +68,12 @@ impl PartitionState {
             Some(())
         };
         if let [get] = gets {
-            return visit_one(get, self.keys.look_up(get.key().as_bytes()));
+            return (!self.is_dropped(get.key()))
+                .then(|| visit_one(get, self.keys.look_up(get.key().as_bytes())))?;
+        }
+        let mut keyspaces = gets.chunk_by(|left, right| left.key().keyspace() == right.key().keyspace());
+        if keyspaces.any(|gets| self.is_dropped(gets[0].key())) {
+            return None;
         }
         let all = self.keys.look_up_all(gets.iter().map(|get| get.key().as_bytes()));
         gets.iter().zip(&all).try_for_each(|(get, found)| visit_one(get, *found))
@@ -104,7 +105,7 @@ impl PartitionState {
         self.live(version?.view(), at)
     }
 
-    #[inline]
+    #[inline(always)]
     fn visible(&self, found: Found, at: Timestamp) -> Result<Option<VersionView<'_>>, NotInMemory> {
         match self.keys.resident(found) {
             Ok(place) => {

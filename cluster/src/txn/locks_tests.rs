@@ -206,3 +206,16 @@ fn the_keys_that_a_transaction_has_given_up_are_forgotten() {
     assert_eq!(locks.release(txn(1)), []);
     assert_eq!((locks.held(), locks.is_waiting(txn(1))), (1, false));
 }
+
+#[test]
+fn the_table_shrinks_after_a_large_transaction_and_keeps_other_locks() {
+    let mut locks = Locks::default();
+    assert!(locks.take_free(&key(), txn(1), Exclusive, 0));
+    for number in 0..20 * KEPT_KEYS_MAX {
+        let key = EncodedKey::from_parts(KeyspaceId::DEFAULT, &number.to_be_bytes());
+        assert!(locks.take_free(&key, txn(2), Exclusive, 0));
+    }
+    assert_eq!(locks.release(txn(2)), []);
+    assert!(locks.holders.capacity() <= KEPT_KEYS_MAX, "{}", locks.holders.capacity());
+    assert!(!locks.take_free(&key(), txn(3), Exclusive, 0));
+}

@@ -7,16 +7,20 @@
 
 use crate::definitions::{Catalog, Object, ObjectId, PUBLIC, TEMPORARY, Table};
 use bytes::Bytes;
+use foldhash::fast::FixedState;
 use serde::{Deserialize, Serialize};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use trandb_api::NodeId;
 
 /// The counters of dropped objects are removed whenever the number of counters has grown by this many.
 const PRUNE_STEP: usize = 4096;
 
+/// The room for counts that a session keeps between transactions.
+const PENDING_KEPT: usize = 32;
+
 /// An event in a database or a table.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub enum Event {
     Session,
     Commit,
@@ -37,14 +41,16 @@ pub enum Event {
 
 /// Numbers of events, by the OID of a table or the key of a database.
 #[derive(Debug, Default, Serialize, Deserialize)]
-pub struct Counts(BTreeMap<(ObjectId, Event), i64>);
+pub struct Counts(HashMap<(ObjectId, Event), i64, FixedState>);
 
 impl Counts {
+    #[inline]
     fn add_to(&mut self, id: ObjectId, event: Event, count: i64) {
         *self.0.entry((id, event)).or_default() += count;
     }
 
     /// Ignores a temporary table, whose OID is known only to its session.
+    #[inline]
     pub fn add(&mut self, table: &Table, event: Event, count: usize) {
         if table.schema != TEMPORARY {
             self.add_to(table.id, event, count as i64);
@@ -131,13 +137,13 @@ impl Counters {
     pub fn publish(&self, database: ObjectId, event: Event, pending: &mut Counts) {
         let counts = &mut self.totals().own.counts;
         counts.add_to(database, event, 1);
-        // Unlike `take`, this keeps the map's node for the next transaction.
-        while let Some(((table, event), count)) = pending.0.pop_first() {
+        for ((table, event), count) in pending.0.drain() {
             counts.add_to(table, event, count);
             if matches!(event, Event::Insert | Event::Update | Event::Delete) {
                 counts.add_to(database, event, count);
             }
         }
+        pending.0.shrink_to(PENDING_KEPT);
     }
 
     pub fn record_vacuum(&self, table: ObjectId, now: i64) {

@@ -194,15 +194,18 @@ impl Deferred {
         self.exclusion_checks.fetch_add(rows, Ordering::Relaxed) + rows
     }
 
+    #[inline]
     pub fn count_rewrite(&self) {
         self.rewrites.fetch_add(1, Ordering::Relaxed);
     }
 
+    #[inline]
     pub fn rewrites(&self) -> u64 {
         self.rewrites.load(Ordering::Relaxed)
     }
 
     /// A statement that has written to these tables has ended.
+    #[inline]
     pub fn count_writer(&self, TableSet(mut slots): TableSet) {
         while slots != 0 {
             self.writers[slots.trailing_zeros() as usize].fetch_add(1, Ordering::Relaxed);

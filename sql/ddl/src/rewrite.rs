@@ -203,9 +203,9 @@ impl Schema<'_> {
             let (table, stored) = (table.clone(), stored.clone());
             Box::new(move || duplicate_stored_row(&table, &table.rows, stored.clone()))
         };
-        self.store.put(keyspace, key, Some(row), Some(&taken)).await?;
+        self.store.put(keyspace, &key, Some(row), Some(&taken)).await?;
         for (key, value) in writes {
-            self.store.put(keyspace, key, value, None).await?;
+            self.store.put(keyspace, &key, value, None).await?;
         }
         Ok(())
     }

@@ -25,6 +25,12 @@ impl<T> Lazy<T> {
         self.0 = None;
     }
 
+    /// The collection, if it has been created.
+    #[inline]
+    pub(crate) fn created(&self) -> Option<&T> {
+        self.0.as_deref()
+    }
+
     /// Takes the collection, if it has been created.
     pub fn take_created(&mut self) -> Option<T> {
         self.0.take().map(|created| *created)
@@ -35,7 +41,7 @@ impl<K, V> Deref for LazyMap<K, V> {
     type Target = BTreeMap<K, V>;
 
     fn deref(&self) -> &Self::Target {
-        self.0.as_deref().unwrap_or(const { &BTreeMap::new() })
+        self.created().unwrap_or(const { &BTreeMap::new() })
     }
 }
 
@@ -43,7 +49,7 @@ impl<T> Deref for LazySet<T> {
     type Target = BTreeSet<T>;
 
     fn deref(&self) -> &Self::Target {
-        self.0.as_deref().unwrap_or(const { &BTreeSet::new() })
+        self.created().unwrap_or(const { &BTreeSet::new() })
     }
 }
 

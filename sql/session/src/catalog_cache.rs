@@ -32,6 +32,13 @@ struct Verified {
     /// See [`Current`].
     at: u64,
     announced: Option<Arc<Announcement>>,
+}
+
+/// How long the node may use its copy of the catalog. The default has expired.
+#[derive(Default, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct CatalogLease {
+    version: i64,
+    epoch: CatalogEpoch,
     /// No change that concerns a statement can commit before the copy expires. Changes on a standby or below cluster version 13 are not announced.
     is_binding: bool,
 }
@@ -80,19 +87,16 @@ impl Shared {
         let mut copy = self.copy();
         let is_later = copy.verified.as_ref().is_none_or(|known| epoch.is_as_new_as(known.epoch));
         if catalog.version > copy.catalog.version || catalog.version == copy.catalog.version && is_later {
-            (copy.catalog, copy.verified) = (catalog, Some(Verified { epoch, at, announced, is_binding }));
+            self.node.lease.store(CatalogLease { version: catalog.version, epoch, is_binding });
+            (copy.catalog, copy.verified) = (catalog, Some(Verified { epoch, at, announced }));
         }
     }
 
-    fn is_verified(&self, version: i64, holds: impl FnOnce(&Verified) -> bool) -> bool {
-        let copy = self.copy();
-        copy.catalog.version == version && copy.verified.as_ref().is_some_and(holds)
-    }
-
-    /// Whether the node's copy has this version, and has not expired.
-    pub(crate) fn has_version(&self, version: i64) -> bool {
-        let now = self.database.catalog_epoch();
-        self.is_verified(version, |verified| verified.epoch.covers(now))
+    /// The lease of the node's copy, if that has this version and has not expired.
+    #[inline(always)]
+    pub(crate) fn lease_of(&self, version: i64) -> Option<CatalogLease> {
+        let (now, lease) = (self.database.catalog_epoch(), self.node.lease.load());
+        (lease.version == version && lease.epoch.covers(now)).then_some(lease)
     }
 
     /// The node's copy, unless it has expired.
@@ -284,6 +288,7 @@ impl Shared {
         let catalog = self.with_corrections(catalog);
         let mut copy = self.copy();
         if catalog.version > copy.catalog.version {
+            self.node.lease.store(CatalogLease::default());
             *copy = CatalogCache { catalog, verified: None, check: None };
         }
     }
@@ -299,12 +304,12 @@ impl SessionResources for Shared {
     }
 
     fn is_current(&self, version: i64) -> bool {
-        let now = self.database.catalog_epoch();
-        self.is_verified(version, |verified| verified.is_binding && verified.epoch.covers(now))
+        self.lease_of(version).is_some_and(|lease| lease.is_binding)
     }
 
     fn was_current_at(&self, version: i64, at: Snapshot) -> bool {
-        self.is_verified(version, |verified| at.0 <= verified.at)
+        let copy = self.copy();
+        copy.catalog.version == version && copy.verified.as_ref().is_some_and(|verified| at.0 <= verified.at)
     }
 
     fn current_catalog(&self) -> BoxFuture<'_, Result<Arc<Catalog>>> {

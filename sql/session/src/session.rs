@@ -456,6 +456,7 @@ impl Session {
     }
 
     /// The open transaction of a running statement.
+    #[inline]
     pub fn transaction(&mut self) -> &mut Open {
         self.open.as_mut().expect("a statement runs in a transaction")
     }

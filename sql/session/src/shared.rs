@@ -1,7 +1,8 @@
 //! The SQL state of a node, and a session's handles to it.
 
-use crate::catalog_cache::CatalogCache;
+use crate::catalog_cache::{CatalogCache, CatalogLease};
 use crate::maintenance::modified_rows::ModifiedRows;
+use crossbeam_utils::atomic::AtomicCell;
 use std::any::{Any, TypeId};
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
@@ -19,6 +20,8 @@ use trandb_sql_types::error::{Result, SqlError};
 pub struct NodeState {
     /// The node's copy of the catalog.
     catalog: Mutex<CatalogCache>,
+    /// The validity of that copy. It is written under the copy's lock, and read without it.
+    pub(crate) lease: AtomicCell<CatalogLease>,
     /// The catalog's cached views for the databases other than the built-in one.
     pub(crate) databases: Mutex<BTreeMap<String, Arc<Catalog>>>,
     /// A version of the catalog, and a snapshot that had it.

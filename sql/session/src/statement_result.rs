@@ -49,7 +49,7 @@ pub enum StatementResult {
     /// Rows.
     Rows {
         /// The rows' columns.
-        fields: Vec<Field>,
+        fields: Arc<[Field]>,
         /// The rows.
         rows: Vec<Row>,
         /// The command tag.

@@ -39,7 +39,7 @@ fn lines(result: trandb_sql::Result<StatementResult>) -> String {
         Err(error) => format!("ERROR:  {}\n", error.code()),
         Ok(StatementResult::Rows { fields, rows, names, .. }) => {
             let line = |row: &Vec<_>| {
-                let cells = row.iter().zip(&fields).map(|(value, field): (&trandb_sql::value::Value, _)| {
+                let cells = row.iter().zip(&*fields).map(|(value, field): (&trandb_sql::value::Value, _)| {
                     if value.is_null() {
                         "NULL".to_owned()
                     } else {

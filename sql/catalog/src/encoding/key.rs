@@ -126,13 +126,16 @@ impl KeyBuilder {
         }
         match part.collator {
             Some(collator) => encode(&collator.collate(value), &mut self.bytes),
+            None if let Value::Int(number) = value => encode_int(*number, &mut self.bytes),
             None => encode(value, &mut self.bytes),
         }
         if part.descending {
             self.bytes[start..].iter_mut().for_each(|byte| *byte = !*byte);
         }
         if self.columns == 0 {
-            escape(&mut self.bytes);
+            if self.bytes.iter().copied().any(is_special) {
+                escape(&mut self.bytes);
+            }
             self.bytes.push(SEPARATOR);
         }
         self.columns += 1;
@@ -208,12 +211,14 @@ pub fn after(prefix: &[u8]) -> Option<Bytes> {
     KeyBuilder { bytes: prefix.to_vec(), columns: 0 }.finish_after()
 }
 
+/// Whether a byte of the first column must be escaped.
+#[inline]
+fn is_special(byte: u8) -> bool {
+    matches!(byte, ESCAPE | SEPARATOR)
+}
+
 fn escape(bytes: &mut Vec<u8>) {
-    let is_special = |byte: u8| matches!(byte, ESCAPE | SEPARATOR);
     let (length, added) = (bytes.len(), bytes.iter().filter(|byte| is_special(**byte)).count());
-    if added == 0 {
-        return;
-    }
     bytes.resize(length + added, 0);
 
     // From the end, so that no byte is overwritten before it has moved.
@@ -234,7 +239,7 @@ fn escape(bytes: &mut Vec<u8>) {
 /// Splits off the first column, and unescapes it.
 #[inline]
 fn unescape(key: &[u8]) -> Option<(Cow<'_, [u8]>, &[u8])> {
-    let end = key.iter().position(|byte| matches!(*byte, ESCAPE | SEPARATOR))?;
+    let end = key.iter().position(|byte| is_special(*byte))?;
     if key[end] == SEPARATOR { Some((key[..end].into(), &key[end + 1..])) } else { unescape_copy(key) }
 }
 
@@ -343,6 +348,7 @@ fn encode_ranges(ranges: &[Range], out: &mut Vec<u8>) {
 }
 
 /// A variable-length encoding. The tag gives the number of bytes that follow, and increases with the value.
+#[inline]
 fn encode_int(number: i64, out: &mut Vec<u8>) {
     let unsigned = if number < 0 { !number } else { number } as u64;
     let length = 8 - unsigned.leading_zeros() as usize / 8;

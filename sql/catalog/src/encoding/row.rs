@@ -240,20 +240,32 @@ pub(crate) fn patch_row<'a>(
     out: &mut Vec<u8>,
 ) -> Result<()> {
     // Adjacent cells are copied together.
-    let (mut new, mut kept) = (new.peekable(), row);
-    while !row.is_empty() {
-        let (from, id) = (row, take_cell(&mut row)?.0 >> 1);
-        let is_left_out = is_replaced.get(id as usize) == Some(&true);
-        if is_left_out || new.peek().is_some_and(|cell| u64::from(cell.id) < id) {
-            out.extend_from_slice(&kept[..kept.len() - from.len()]);
-            kept = if is_left_out { row } else { from };
-            while let Some(cell) = new.next_if(|cell| u64::from(cell.id) <= id) {
-                append_cell(cell, out)?;
-            }
+    let mut kept = row;
+    let copy_until = |kept: &[u8], rest: &[u8], out: &mut Vec<u8>| {
+        if kept.len() > rest.len() {
+            out.extend_from_slice(&kept[..kept.len() - rest.len()]);
         }
+    };
+    let mut copy_through = |id: u64, out: &mut Vec<u8>| {
+        while !row.is_empty() {
+            let (marked, _, rest) = split_cell(row).ok_or_else(corrupt)?;
+            if is_replaced.get((marked >> 1) as usize) == Some(&true) {
+                copy_until(kept, row, out);
+                kept = rest;
+            } else if marked >> 1 > id {
+                break;
+            }
+            row = rest;
+        }
+        copy_until(std::mem::replace(&mut kept, row), row, out);
+        Ok::<_, SqlError>(())
+    };
+    for cell in new {
+        copy_through(cell.id.into(), out)?;
+        append_cell(cell, out)?;
     }
-    out.extend_from_slice(kept);
-    new.chain([last]).try_for_each(|cell| append_cell(cell, out))
+    copy_through(u64::MAX, out)?;
+    append_cell(last, out)
 }
 
 /// Decodes a row into `values`, which initially hold the values of absent columns. `place` maps a column to its position and type. Unknown
@@ -290,8 +302,8 @@ pub(crate) fn decode_columns(
     values: &mut [Value],
     (columns, mut wanted): (&[Option<(usize, Type)>], usize),
 ) -> Result<()> {
-    let mut rest = row;
-    while wanted > 0 && !rest.is_empty() && !columns.is_empty() {
+    let mut rest = if columns.is_empty() { &[] } else { row };
+    while wanted > 0 && !rest.is_empty() {
         let (marked, bytes) = take_cell(&mut rest)?;
         if let Some(Some((place, ty))) = columns.get((marked >> 1) as usize) {
             let value =
@@ -323,14 +335,8 @@ impl Locator {
         let mut remaining = self.wanted;
         while remaining > 0 && !row.is_empty() {
             let (marked, bytes);
-            (marked, bytes, row) = match *row {
-                [marked @ 0..0x80, length @ 0..0x80, ref rest @ ..] => {
-                    let (bytes, rest) = rest.split_at_checked(length.into())?;
-                    (usize::from(marked), bytes, rest)
-                }
-                _ => take_long_cell(row)?,
-            };
-            if let Some(Some(position)) = self.positions.get(marked >> 1) {
+            (marked, bytes, row) = split_cell(row)?;
+            if let Some(Some(position)) = self.positions.get((marked >> 1) as usize) {
                 if marked & 1 == 1 && !bytes.is_empty() {
                     return None;
                 }
@@ -342,19 +348,29 @@ impl Locator {
     }
 }
 
-/// Returns a cell's mark and bytes, and the rest of the row.
-#[cold]
-fn take_long_cell(mut row: &[u8]) -> Option<(usize, &[u8], &[u8])> {
-    let (marked, bytes) = take_cell(&mut row).ok()?;
-    Some((marked.try_into().ok()?, bytes, row))
-}
-
 /// The next column's [`mark`] and bytes.
 #[inline]
 fn take_cell<'a>(row: &mut &'a [u8]) -> Result<(u64, &'a [u8])> {
-    let marked = take_number(row)?;
-    let length = take_number(row)? as usize;
-    Ok((marked, row.split_off(..length).ok_or_else(corrupt)?))
+    let (marked, bytes, rest) = split_cell(row).ok_or_else(corrupt)?;
+    *row = rest;
+    Ok((marked, bytes))
+}
+
+/// The same without an error, and the rest of the row.
+#[inline]
+fn split_cell(row: &[u8]) -> Option<(u64, &[u8], &[u8])> {
+    let (marked, length, rest) = match *row {
+        [marked @ 0..0x80, length @ 0..0x80, ref rest @ ..] => (marked.into(), length.into(), rest),
+        _ => long_header(row)?,
+    };
+    let (bytes, rest) = rest.split_at_checked(length)?;
+    Some((marked, bytes, rest))
+}
+
+/// Returns a cell's mark and length, and what follows them.
+#[cold]
+fn long_header(mut row: &[u8]) -> Option<(u64, usize, &[u8])> {
+    Some((take_number(&mut row).ok()?, take_number(&mut row).ok()?.try_into().ok()?, row))
 }
 
 #[cfg(test)]

@@ -166,7 +166,10 @@ impl<T: Clone + PartialEq> Drop for Listed<T> {
         if let Some(at) = unmoved.or_else(|| entries.iter().rposition(|entry| *entry == self.entry)) {
             entries.swap_remove(at);
         }
-        self.list.waiters().drain(..).for_each(Waker::wake);
+        let mut waiters = self.list.waiters();
+        if !waiters.is_empty() {
+            waiters.drain(..).for_each(Waker::wake);
+        }
     }
 }
 

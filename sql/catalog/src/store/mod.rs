@@ -178,6 +178,7 @@ pub fn temporary_keyspace(id: u32) -> KeyspaceName {
 }
 
 /// Whether a keyspace is temporary.
+#[inline]
 pub fn is_temporary(keyspace: &str) -> bool {
     keyspace.starts_with(TEMPORARY)
 }

@@ -13,6 +13,7 @@ pub struct CatalogEpoch {
 
 impl CatalogEpoch {
     /// Whether a copy of this epoch may be used at `now`.
+    #[inline]
     pub fn covers(self, now: Self) -> bool {
         self.invalidations >= now.invalidations && now.at_ms < self.until_ms
     }

@@ -170,6 +170,8 @@ impl std::ops::Deref for Locks {
 #[derive(Default)]
 pub struct SessionLocks {
     state: Mutex<State>,
+    /// The session has had a lock. Until then, its statements need not look at the state.
+    is_used: AtomicBool,
     /// A session-level lock was acquired or released since [`Locks::begin_statement`].
     has_changed: AtomicBool,
     pub list: LockList,
@@ -230,6 +232,7 @@ impl Locks {
 
     /// Counts an acquisition of a lock whose key the holder has.
     pub(crate) async fn add(&self, numbers: &Numbers, scope: Scope, mode: AdvisoryMode, level: Level) {
+        self.is_used.store(true, Ordering::Relaxed);
         let mut all = self.state.lock().await;
         let held = all.held.entry(numbers.clone()).or_insert(Held {
             scope,
@@ -323,13 +326,17 @@ impl Locks {
     }
 
     /// Whether there are any, or the open transaction has lost one.
+    #[inline]
     pub fn are_held(&self) -> bool {
-        self.state.try_lock().is_none_or(|all| !all.held.is_empty() || all.has_lost_session_lock)
+        self.is_used.load(Ordering::Relaxed)
+            && self.state.try_lock().is_none_or(|all| !all.held.is_empty() || all.has_lost_session_lock)
     }
 
     /// Starts a transaction, which is not affected by the losses that the session has acknowledged before.
     pub(super) fn begin_transaction(&self) {
-        if let Some(mut all) = self.state.try_lock() {
+        if self.is_used.load(Ordering::Relaxed)
+            && let Some(mut all) = self.state.try_lock()
+        {
             all.has_lost_session_lock = false;
         }
     }

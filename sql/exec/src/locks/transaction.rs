@@ -64,6 +64,7 @@ impl TransactionLocks {
         }
     }
 
+    #[inline]
     pub fn note_write(&mut self, keyspace: &str, key: &[u8]) {
         if !self.unchanged_rows.is_empty() {
             self.unchanged_rows.remove(&row_checksum(keyspace, key));

@@ -46,6 +46,7 @@ impl WeakLocks {
     }
 
     /// Whether it has a lock in this mode or a stronger one.
+    #[inline]
     pub fn has(&self, table: ObjectId, mode: LockMode) -> bool {
         let at_least = || self.held.range((table, mode)..=(table, LockMode::RowExclusive));
         self.held.contains_key(&(table, mode)) || at_least().next().is_some()

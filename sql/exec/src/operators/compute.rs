@@ -67,7 +67,7 @@ impl Exec<'_> {
         while let Some(part) = parts.pop() {
             if let Kind::Subplan(subplan) = &part.kind {
                 let value = self.compute(part, row, outer).await?;
-                self.slots.insert(subplan.slot, Slot(value));
+                self.caches.slots.insert(subplan.slot, Slot(value));
             } else {
                 parts.extend(part.children().into_iter().rev());
             }
@@ -78,7 +78,7 @@ impl Exec<'_> {
     /// Whether an expression may have to wait, or may outdate a cached result.
     fn is_pending(&self, expr: &Expr) -> bool {
         expr.any(&mut |part| match &part.kind {
-            Kind::Subplan(subplan) => subplan.is_correlated || !self.slots.contains_key(&subplan.slot),
+            Kind::Subplan(subplan) => subplan.is_correlated || !self.caches.slots.contains_key(&subplan.slot),
             Kind::Call { function, .. } => function.is_volatile() && function.name == "set_config",
             _ => false,
         })
@@ -88,8 +88,8 @@ impl Exec<'_> {
     fn expire_function_results(&mut self) {
         let changes = self.environment.setting_changes();
         if std::mem::replace(&mut self.setting_changes, changes) != changes {
-            for slot in self.function_slots.drain(..) {
-                self.slots.remove(&slot);
+            for slot in std::mem::take(&mut self.caches.function_slots) {
+                self.caches.slots.remove(&slot);
             }
         }
     }
@@ -139,16 +139,16 @@ impl Exec<'_> {
 
     async fn cached_subplan(&mut self, subplan: &Subplan, row: &[Value], outer: &Outer) -> Result<Value> {
         if !subplan.is_correlated
-            && let Some(Slot(value)) = self.slots.get(&subplan.slot)
+            && let Some(Slot(value)) = self.caches.slots.get(&subplan.slot)
         {
             return Ok(value.clone());
         }
         let value = boxed(|| self.subplan(subplan, row, outer)).await?;
         if !subplan.is_correlated {
             self.expire_function_results();
-            self.slots.insert(subplan.slot, Slot(value.clone()));
+            self.caches.slots.insert(subplan.slot, Slot(value.clone()));
             if matches!(subplan.what, SubplanKind::Routine(_)) {
-                self.function_slots.push(subplan.slot);
+                self.caches.function_slots.push(subplan.slot);
             }
         }
         Ok(value)

@@ -3,6 +3,7 @@
 use super::{Exec, Outer};
 use smallvec::SmallVec;
 use std::cmp::Ordering;
+use trandb_api::Immediate;
 use trandb_sql_expr::plan::{Expr, SortKey};
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Row, Value, compare};
@@ -38,24 +39,30 @@ impl<'p> Each<'p> {
     }
 
     /// The same, reusing the allocation of an existing row.
-    pub(super) async fn compute(
-        &self,
-        row: &[Value],
-        outer: &Outer,
-        exec: &mut Exec<'_>,
-        into: &mut Row,
-    ) -> Result<()> {
+    #[inline]
+    pub(super) fn compute<'f>(
+        &'f self,
+        row: &'f [Value],
+        outer: &'f Outer,
+        exec: &'f mut Exec<'_>,
+        into: &'f mut Row,
+    ) -> Immediate<'f, Result<()>> {
         into.clear();
         if self.needs_database {
-            for expr in &self.exprs {
-                into.push(exec.compute(expr, row, outer).await?);
-            }
-            return Ok(());
+            return Immediate::waiting(|| async move {
+                for expr in &self.exprs {
+                    into.push(exec.compute(expr, row, outer).await?);
+                }
+                Ok(())
+            });
         }
-        self.exprs.iter().try_for_each(|expr| {
-            into.push(exec.value(expr, row, outer)?);
+        Immediate::ready(self.exprs.iter().try_for_each(|expr| {
+            match expr.as_column().and_then(|column| row.get(column)) {
+                Some(value) => into.push(value.clone()),
+                None => into.push(exec.value(expr, row, outer)?),
+            }
             Ok(())
-        })
+        }))
     }
 
     /// Whether all of them are true.

@@ -96,7 +96,7 @@ pub(super) async fn keys_with_parts(
 }
 
 /// Builds the key of an access path that [has one](Access::is_one_key) in an existing allocation. False if a part is NULL.
-#[inline]
+#[inline(always)]
 pub(super) fn build_key(
     (access, parts): (&Access, &[Part]),
     row: &[Value],

@@ -80,7 +80,7 @@ impl Exec<'_> {
                 return Ok(None);
             }
             // A plan's address is stable while its statement runs.
-            let known = self.lookups.entry(std::ptr::from_ref(scan) as usize).or_default();
+            let known = self.caches.lookups.entry(std::ptr::from_ref(scan) as usize).or_default();
             known.runs += 1;
             if known.runs <= RUNS {
                 return Ok(None);
@@ -97,7 +97,7 @@ impl Exec<'_> {
                         }
                         kept => Arc::new(kept?),
                     };
-                    if let Some(known) = self.lookups.get_mut(&(std::ptr::from_ref(scan) as usize)) {
+                    if let Some(known) = self.caches.lookups.get_mut(&(std::ptr::from_ref(scan) as usize)) {
                         known.kept = Some(kept.clone());
                     }
                     kept

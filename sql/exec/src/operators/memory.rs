@@ -16,6 +16,7 @@ impl Exec<'_> {
     ///
     /// # Errors
     /// `53200` beyond a limit.
+    #[inline]
     pub fn charge(&mut self, bytes: usize) -> Result<()> {
         self.memory += bytes;
         if self.memory > self.memory_max {

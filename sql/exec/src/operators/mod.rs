@@ -7,6 +7,7 @@
 //! Most expressions are evaluated without waiting. Those with subqueries, sequences or user-defined functions go through [`Exec::compute`].
 
 mod advisory;
+mod caches;
 pub mod chunks;
 mod colocated;
 pub mod compressed;
@@ -54,14 +55,15 @@ pub use measured::{Measured, place_of, place_of_node};
 pub use memory::{out_of_memory, spill_bytes};
 pub use nested::{Host, Invocation, TriggerCall};
 pub use operator::Operator;
-pub use short_query::ShortQuery;
+pub use short_query::{BoundQuery, ShortQuery};
 pub use suspended::{PlanOwner, SuspendedQuery};
 
 use crate::kv::{Database, Scratch};
-use crate::lazy::LazyMap;
+use crate::lazy::Lazy;
 use crate::locks::Locks;
 use crate::operators::dml::Written;
 use crate::sequences::Sequences;
+use caches::Caches;
 use futures_util::future::BoxFuture;
 use spill::{RowCollector, Shared};
 use std::collections::BTreeMap;
@@ -69,7 +71,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, LazyLock};
 use trandb_api::Immediate;
 use trandb_memory::{Charge, Kind as MemoryKind};
-use trandb_sql_expr::eval::{Context, Slot, eval, eval_integers};
+use trandb_sql_expr::eval::{Context, eval, eval_integers};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{Expr, Kind, Plan};
 use trandb_sql_types::budget::{Allowance, TURN, yield_now};
@@ -124,17 +126,9 @@ pub struct Exec<'a> {
     worked: usize,
     /// The work allowed until it next yields.
     turn: Allowance,
-    /// The results of uncorrelated subqueries and stable functions.
-    slots: BTreeMap<usize, Slot>,
-    /// The slots of the functions, which are valid while [`Environment::setting_changes`] has this value.
-    function_slots: Vec<usize>,
+    caches: Lazy<Caches>,
+    /// The value of [`Environment::setting_changes`] for which the cached results of functions are valid.
     setting_changes: u64,
-    sets: LazyMap<usize, Arc<subplan::Found>>,
-    named: LazyMap<usize, Shared>,
-    volatile_ctes: LazyMap<usize, volatile_cte::VolatileCte>,
-    system_rows: LazyMap<trandb_sql_catalog::definitions::ObjectId, system_scan::SystemRows>,
-    /// The caches of repeated scans, by the address of their plan.
-    lookups: LazyMap<usize, lookup::Known>,
     /// The figures of plan nodes by address, if they are measured.
     measured: Option<BTreeMap<usize, Measured>>,
     /// The temporary file for spilled rows, created on first use.
@@ -143,7 +137,7 @@ pub struct Exec<'a> {
 
 impl<'a> Exec<'a> {
     /// Creates the context of a statement.
-    #[inline]
+    #[inline(always)]
     #[allow(clippy::too_many_arguments, reason = "the arguments have different owners")]
     pub fn new(
         host: &'a mut dyn Host,
@@ -172,14 +166,8 @@ impl<'a> Exec<'a> {
             transit: 0,
             worked: 0,
             turn: Allowance::of(TURN),
-            slots: BTreeMap::new(),
-            function_slots: Vec::new(),
+            caches: Lazy::default(),
             setting_changes: 0,
-            sets: LazyMap::default(),
-            named: LazyMap::default(),
-            volatile_ctes: LazyMap::default(),
-            lookups: LazyMap::default(),
-            system_rows: LazyMap::default(),
             measured: None,
             scratch: None,
         }
@@ -187,7 +175,7 @@ impl<'a> Exec<'a> {
 
     /// Registers rows under the ID by which plans refer to them.
     pub fn name_rows(&mut self, id: usize, rows: Vec<Row>) {
-        self.named.insert(id, Shared::Here(rows.into()));
+        self.caches.named.insert(id, Shared::Here(rows.into()));
     }
 
     /// Runs a plan, and registers its rows under an ID.
@@ -202,8 +190,8 @@ impl<'a> Exec<'a> {
             all.add(rows.into_iter(), weight, self).await?;
         }
         let shared = all.share(self).await?;
-        self.volatile_ctes.remove(&id);
-        self.named.insert(id, shared);
+        self.caches.volatile_ctes.remove(&id);
+        self.caches.named.insert(id, shared);
         Ok(())
     }
 
@@ -245,19 +233,20 @@ impl<'a> Exec<'a> {
     ///
     /// # Errors
     /// Errors in the expression.
+    #[inline]
     pub fn value(&self, expr: &Expr, row: &[Value], outer: &Outer) -> Result<Value> {
         eval_integers(expr, row, self.params).map_or_else(|| eval(expr, row, self.context(outer)), Ok)
     }
 
     fn context<'c>(&'c self, outer: &'c Outer) -> Context<'c> {
-        Context { params: self.params, outer, slots: &self.slots, environment: self.environment }
+        Context { params: self.params, outer, slots: &self.caches.slots, environment: self.environment }
     }
 
     /// Returns the expression with its row-independent parts evaluated. This pays off for many rows.
     pub(crate) fn computed_once(&self, expr: &Expr) -> Expr {
         let mut known = expr.clone();
         known.replace(0, &mut |part, depth| {
-            let is_cached = depth == 0 && matches!(&part.kind, Kind::Subplan(subplan) if !subplan.is_correlated && self.slots.contains_key(&subplan.slot));
+            let is_cached = depth == 0 && matches!(&part.kind, Kind::Subplan(subplan) if !subplan.is_correlated && self.caches.slots.contains_key(&subplan.slot));
             if matches!(part.kind, Kind::Const(_)) || !is_cached && !is_same_for_all_rows(part) {
                 return None;
             }
@@ -326,6 +315,7 @@ pub(crate) fn within(outer: &Outer, row: &[Value]) -> Outer {
 
 const ACCESS_METHODS: [&dyn dml::TableAccess; 2] = [&dml::RowTable, &chunks::ChunkedTable];
 
+/// They see every row of a table with a time dimension. Other tables may be patched, which bypasses them.
 const WRITE_OBSERVERS: &[&dyn dml::WriteObserver] = &[&continuous::Invalidation];
 
 /// The access method of a table.

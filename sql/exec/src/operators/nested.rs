@@ -124,12 +124,14 @@ pub struct HostStore<'a>(pub(super) &'a mut dyn Host);
 impl Deref for HostStore<'_> {
     type Target = SqlTransaction;
 
+    #[inline]
     fn deref(&self) -> &Self::Target {
         self.0.store()
     }
 }
 
 impl DerefMut for HostStore<'_> {
+    #[inline]
     fn deref_mut(&mut self) -> &mut Self::Target {
         self.0.store_mut()
     }
@@ -152,10 +154,12 @@ impl Exec<'_> {
         self.store.0.log_change(table, key, change).await
     }
 
+    #[inline]
     pub(crate) fn count_events(&mut self, table: &Table, event: Event, count: usize) {
         self.store.0.counts().add(table, event, count);
     }
 
+    #[inline(always)]
     pub(crate) fn count_scans(&mut self, table: &Table, access: &Access, count: usize) {
         let is_sequential = access.index.is_none() && (access.is_unbounded() || !table.has_primary_key());
         let event =

@@ -505,17 +505,17 @@ impl<'p> Operator<'p> {
                     exec.forget_subqueries(input);
                 }
                 match VolatileCte::of(rows, outer, exec) {
-                    Some(cte) => _ = exec.volatile_ctes.insert(*id, cte),
+                    Some(cte) => _ = exec.caches.volatile_ctes.insert(*id, cte),
                     None => exec.name_rows_of(*id, rows, outer).await?,
                 }
                 return Ok(self.begin_input(input).state);
             }
-            Plan::Named { id, .. } if exec.volatile_ctes.contains_key(id) => {
+            Plan::Named { id, .. } if exec.caches.volatile_ctes.contains_key(id) => {
                 return Ok(State::VolatileCte(CteReader::new(*id)));
             }
             Plan::Named { id, .. } => {
                 let transition = exec.environment.frame.transitions.as_ref().and_then(|all| all.rows_of(*id));
-                return match exec.named.get(id).cloned() {
+                return match exec.caches.named.get(id).cloned() {
                     Some(Shared::Here(rows)) => Ok(State::Shared(rows, 0)),
                     Some(Shared::Disk(rows)) => Ok(State::Spilled(rows)),
                     None if let Some(rows) = transition => Ok(State::Transition(rows, 0)),

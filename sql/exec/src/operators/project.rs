@@ -84,7 +84,7 @@ impl<'p> Project<'p> {
 }
 
 /// If the expressions are distinct columns among the first 128, returns the number of columns that a row must have.
-fn selected_width(exprs: &[Expr]) -> Option<usize> {
+pub(super) fn selected_width(exprs: &[Expr]) -> Option<usize> {
     let mut selected = 0_u128;
     for expr in exprs {
         let bit = 1_u128.checked_shl(expr.as_column()?.try_into().ok()?)?;
@@ -97,10 +97,11 @@ fn selected_width(exprs: &[Expr]) -> Option<usize> {
 }
 
 /// Moves distinct columns out of a row.
-fn select(columns: &[Expr], mut row: Row) -> Row {
+#[inline]
+pub(super) fn select(columns: &[Expr], mut row: Row) -> Row {
     let positions = || columns.iter().filter_map(Expr::as_column);
     // Ascending columns move within the row, unless most of its memory would stay unused.
-    if positions().is_sorted() && row.capacity() <= 2 * columns.len() + 2 {
+    if row.capacity() <= 2 * columns.len() + 2 && (columns.len() == 1 || positions().is_sorted()) {
         positions().enumerate().for_each(|(to, from)| row.swap(to, from));
         row.truncate(columns.len());
         return row;

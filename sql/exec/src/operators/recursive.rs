@@ -80,7 +80,7 @@ impl<'p> Recursive<'p> {
         }
         exec.release(std::mem::replace(&mut self.last_bytes, fresh.bytes));
         let fresh = fresh.share(exec).await?;
-        exec.named.insert(self.id, fresh);
+        exec.caches.named.insert(self.id, fresh);
         if self.has_ctes {
             exec.forget_subqueries(self.step);
         }

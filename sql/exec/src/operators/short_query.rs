@@ -8,9 +8,10 @@ use super::fetch::{fetch_built_key, look_up_all};
 use super::groups::plain_argument;
 use super::join::has_equal_keys;
 use super::local_rows::read_key;
+use super::project::{select, selected_width};
 use super::pushdown::is_pushed_down;
 use super::scan::{ScanState, used_columns};
-use super::{Exec, NO_OUTER, Outer};
+use super::{Exec, NO_OUTER, Outer, PlanOwner};
 use smallvec::SmallVec;
 use std::borrow::Cow;
 use std::slice::from_ref;
@@ -28,7 +29,6 @@ const ROWS_MAX: i64 = 8;
 enum Step<'p> {
     Project(&'p [Expr]),
     Filter(&'p Expr),
-    /// The rows that may still pass.
     Limit(i64),
     Aggregate(&'p [Aggregate]),
     /// The right row is found by a unique key.
@@ -36,20 +36,51 @@ enum Step<'p> {
 }
 
 /// See the [module](self).
+#[derive(Default)]
 pub struct ShortQuery<'p> {
     /// None without `FROM`.
     scan: Option<&'p Scan>,
     /// The scan's one row is locked.
     locked: Option<&'p LockedTable>,
     /// From the top down.
-    steps: SmallVec<[Step<'p>; 4]>,
+    steps: Vec<Step<'p>>,
     /// The position of its aggregate among them.
     aggregate: Option<usize>,
+    /// Decodes only the columns that the steps use. None if the scan has to filter its rows.
+    reader: Option<&'p RowReader>,
+    /// Its scan finds at most one entry, or it has none.
+    finds_one_entry: bool,
+    /// Its only step selects these columns, which need no copy.
+    selected: Option<&'p [Expr]>,
+    /// It has an aggregate or a join, whose separate operators can push their work down to the partitions.
+    may_push_down: bool,
+}
+
+type Fused<'p> = Option<ShortQuery<'p>>;
+
+self_cell::self_cell!(
+    /// A plan with its [`ShortQuery`], which all executions share.
+    pub struct BoundQuery {
+        owner: PlanOwner,
+        #[covariant]
+        dependent: Fused,
+    }
+);
+
+impl BoundQuery {
+    pub fn of(plan: PlanOwner) -> Self {
+        Self::new(plan, |plan| ShortQuery::of((**plan).as_ref()))
+    }
+
+    /// None if the plan needs separate operators.
+    #[inline]
+    pub fn short(&self) -> Option<&ShortQuery<'_>> {
+        self.borrow_dependent().as_ref()
+    }
 }
 
 impl<'p> Step<'p> {
     /// The step of a plan node, and the node's input.
-    #[inline]
     fn of(plan: &'p Plan) -> Option<(Self, &'p Plan)> {
         Some(match plan {
             Plan::Project { input, exprs } if !returns_sets(exprs) => (Self::Project(exprs), input),
@@ -75,9 +106,38 @@ impl<'p> Step<'p> {
 
 impl<'p> ShortQuery<'p> {
     /// None if the plan needs separate operators.
-    #[inline]
-    pub fn of(mut plan: &'p Plan) -> Option<Self> {
-        let mut query = Self { scan: None, locked: None, steps: SmallVec::new(), aggregate: None };
+    fn of(plan: &'p Plan) -> Option<Self> {
+        let mut query = Self::steps_of(plan)?;
+        // A row is locked without a snapshot.
+        let is_plain = |expr: &Expr| !expr.needs_database() && !expr.is_volatile();
+        let suits_lock = |step: &Step<'_>| match step {
+            Step::Project(exprs) => exprs.iter().all(is_plain),
+            step => matches!(step, Step::Limit(_)),
+        };
+        if query.locked.is_some() && !query.steps.iter().all(suits_lock) {
+            return None;
+        }
+        query.finds_one_entry = query.scan.is_none_or(|scan| scan.facts().finds_one_entry);
+        if query.finds_one_entry {
+            // No step returns a second row.
+            query.steps.retain(|step| !matches!(step, Step::Limit(_)));
+            query.aggregate = query.steps.iter().position(|step| matches!(step, Step::Aggregate(_)));
+        }
+        query.may_push_down =
+            query.steps.iter().any(|step| matches!(step, Step::Aggregate(_) | Step::Join(..)));
+        query.reader = query.scan.filter(|_| query.locked.is_none()).and_then(|scan| query.reader(scan));
+        if let [Step::Project(exprs)] = query.steps[..]
+            && selected_width(exprs)
+                .zip(query.reader)
+                .is_some_and(|(width, reader)| width <= reader.places.len())
+        {
+            query.selected = Some(exprs);
+        }
+        Some(query)
+    }
+
+    fn steps_of(mut plan: &'p Plan) -> Option<Self> {
+        let mut query = Self::default();
         // The most rows that the steps so far accept. For more than one, joins and subqueries gain by batches.
         let mut rows_max = ROWS_MAX;
         loop {
@@ -112,80 +172,86 @@ impl<'p> ShortQuery<'p> {
 
     /// Whether it reads at most one row of each table.
     pub fn reads_one_row(&self) -> bool {
-        self.locked.is_none() && self.scan.is_none_or(|scan| scan.facts().finds_one_entry)
+        self.locked.is_none() && self.finds_one_entry
     }
 
     /// Whether its result has at most one row, so that streaming would save no memory.
+    #[inline]
     pub fn returns_one_row(&self) -> bool {
-        self.scan.is_none_or(|scan| scan.facts().finds_one_entry)
+        self.finds_one_entry
             || self.steps.iter().any(|step| matches!(step, Step::Limit(1) | Step::Aggregate(_)))
     }
 
-    /// Whether it is as fast as separate operators, which can push their work down to the partitions. These also measure each node.
-    fn applies(&self, exec: &Exec<'_>) -> bool {
-        let is_plain = |expr: &Expr| !expr.needs_database() && !expr.is_volatile();
-        let applies = |step: &Step<'_>| match (step, self.locked) {
-            (Step::Limit(_), _) | (Step::Project(_) | Step::Filter(_), None) => true,
-            (Step::Aggregate(_), None) => self.scan.is_none_or(|scan| !is_pushed_down(scan, &NO_OUTER, exec)),
-            (Step::Join(join, ..), None) => !exec.database.is_distributed() || sides(join).is_none(),
-            // The row is locked without a snapshot.
-            (Step::Project(exprs), Some(_)) => exprs.iter().all(is_plain),
-            (_, Some(_)) => false,
-        };
-        exec.measured.is_none() && self.steps.iter().all(applies)
+    /// Whether separate operators would push their work down to the partitions.
+    fn is_pushed_down(&self, exec: &Exec<'_>) -> bool {
+        self.steps.iter().any(|step| match step {
+            Step::Aggregate(_) => self.scan.is_some_and(|scan| is_pushed_down(scan, &NO_OUTER, exec)),
+            Step::Join(join, ..) => exec.database.is_distributed() && sides(join).is_some(),
+            Step::Limit(_) | Step::Project(_) | Step::Filter(_) => false,
+        })
     }
 
     /// Returns the same as [`Exec::collect`], or none if that has to run the plan. The row may then be locked already.
     ///
     /// # Errors
     /// Expression and database errors.
-    pub async fn run(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
+    pub async fn run(&self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
         exec.check()?;
-        if !self.applies(exec) {
+        // Only separate operators measure each node.
+        if exec.measured.is_some() || self.may_push_down && self.is_pushed_down(exec) {
             return Ok(None);
         }
-        let (mut page, outer) = (std::mem::take(&mut exec.store.spare_rows), &*NO_OUTER);
-        let (mut running, mut reader) = (None, None);
-        match (self.scan, self.locked) {
-            (None, _) => page.extend([Row::new()]),
-            (Some(scan), Some(locked)) => match boxed(|| lock_result_row(scan, locked, exec)).await? {
+        let (mut rows, mut running, outer) = (Vec::with_capacity(1), None, &*NO_OUTER);
+        let by_key = self.scan.zip(self.reader).filter(|_| self.finds_one_entry);
+        if let Some((source @ (scan, _), columns)) = by_key.zip(self.selected)
+            && read_key(source, (&scan.access, &[]), outer, &mut rows, exec)?.is_some()
+        {
+            if let [row] = &mut rows[..] {
+                *row = select(columns, std::mem::take(row));
+            }
+            exec.pause(rows.len()).await?;
+            return exec.charge(weight(&rows)).map(|()| Some(rows));
+        }
+
+        let mut page = std::mem::take(&mut exec.store.spare_rows);
+        match (self.scan, self.locked, by_key) {
+            (None, ..) => page.extend([Row::new()]),
+            (Some(scan), Some(locked), _) => match boxed(|| lock_result_row(scan, locked, exec)).await? {
                 Some(row) => page.extend(row),
                 None => return Ok(None),
             },
-            (Some(scan), None) => {
-                reader = self.reader(scan);
-                match reader.filter(|_| scan.facts().finds_one_entry).map(|reader| (scan, reader)) {
-                    Some(source)
-                        if read_key(source, (&scan.access, &[]), outer, &mut page, exec)?.is_some() => {}
-                    Some(source) if scan.access.index.is_none() => {
-                        boxed(|| fetch_built_key(source, &mut page, exec)).await?;
-                    }
-                    _ => running = Some(Box::new(ScanState::of_query(scan))),
-                }
+            (Some(scan), _, Some(source))
+                if self.selected.is_none()
+                    && read_key(source, (&scan.access, &[]), outer, &mut page, exec)?.is_some() => {}
+            (Some(scan), _, Some(source)) if scan.access.index.is_none() => {
+                boxed(|| fetch_built_key(source, &mut page, exec)).await?;
             }
+            (Some(scan), ..) => running = Some(Box::new(ScanState::of_query(scan))),
         }
 
         // Rows pass the steps `top..bottom` in reverse order. Those above an aggregate are passed last, by its one row.
-        let (mut rows, mut top, mut bottom) = (Vec::with_capacity(1), 0, self.steps.len());
+        let (mut top, mut bottom) = (0, self.steps.len());
         let (mut aggregates, mut accumulators) = (&[][..], Vec::new());
         if let Some(position) = self.aggregate
             && let Step::Aggregate(all) = self.steps[position]
         {
             (top, aggregates, accumulators) = (position + 1, all, all.iter().map(Accumulator::of).collect());
         }
+        // The number of rows that have passed each limit, by its position.
+        let mut passed = SmallVec::<[i64; 4]>::new();
         loop {
             if let Some(scan) = &mut running {
-                boxed(|| scan.next_flat(reader, &mut page, exec)).await?;
+                boxed(|| scan.next_flat(self.reader, &mut page, exec)).await?;
             }
             let mut has_ended = running.as_ref().is_none_or(|scan| scan.has_ended());
             let mut unread = 0..page.len();
             'rows: while let Some(position) = unread.next() {
                 let mut row = Cow::Borrowed(page.row(position));
-                for step in self.steps[top..bottom].iter_mut().rev() {
-                    match step {
+                for step in (top..bottom).rev() {
+                    match self.steps[step] {
                         Step::Project(exprs) => {
                             let mut values = Row::with_capacity(exprs.len());
-                            for expr in *exprs {
+                            for expr in exprs {
                                 values.push(exec.compute(expr, &row, outer).await?);
                             }
                             row = values.into();
@@ -198,7 +264,13 @@ impl<'p> ShortQuery<'p> {
                         }
                         Step::Filter(_) | Step::Aggregate(_) => {}
                         Step::Limit(1) => (has_ended, unread) = (true, 0..0),
-                        Step::Limit(left) => *left -= 1,
+                        Step::Limit(count) => {
+                            passed.resize(self.steps.len(), 0);
+                            passed[step] += 1;
+                            if passed[step] == count {
+                                (has_ended, unread) = (true, 0..0);
+                            }
+                        }
                         Step::Join(join, scan, access) => {
                             match boxed(|| joined(join, (scan, access), row.into_owned(), outer, exec))
                                 .await?
@@ -223,7 +295,9 @@ impl<'p> ShortQuery<'p> {
             if has_ended && top == 0 {
                 break;
             } else if has_ended {
-                page.extend([accumulators.iter().map(Accumulator::finish).collect::<Result<Row>>()?]);
+                page.append(|row| {
+                    accumulators.iter().try_for_each(|one| one.finish().map(|value| row.push(value)))
+                })?;
                 (running, top, bottom) = (None, 0, top - 1);
             }
         }
@@ -232,7 +306,6 @@ impl<'p> ShortQuery<'p> {
         Ok(Some(rows))
     }
 
-    /// Decodes only the columns that the steps use. None if the scan has to filter its rows.
     fn reader(&self, scan: &'p Scan) -> Option<&'p RowReader> {
         scan.reader_for(|| match self.steps.iter().rfind(|step| !matches!(step, Step::Limit(_)))? {
             Step::Project(exprs) => Some(used_columns(scan, *exprs)),

@@ -40,8 +40,8 @@ impl Exec<'_> {
         for expr in exprs {
             expr.any(&mut |part| {
                 if let (Kind::Subplan(subplan), Some(plan)) = (&part.kind, part.subplan()) {
-                    self.slots.remove(&subplan.slot);
-                    self.sets.remove(&subplan.slot);
+                    self.caches.slots.remove(&subplan.slot);
+                    self.caches.sets.remove(&subplan.slot);
                     self.forget_subqueries(plan);
                 }
                 false
@@ -154,12 +154,12 @@ impl Exec<'_> {
         row: &[Value],
         outer: &Outer,
     ) -> Result<Arc<Found>> {
-        if let Some(found) = self.sets.get(&slot) {
+        if let Some(found) = self.caches.sets.get(&slot) {
             return Ok(found.clone());
         }
         let found = Arc::new(Found::new(self.collect(plan, &within(outer, row)).await?));
         if !plan.reaches(1) {
-            self.sets.insert(slot, found.clone());
+            self.caches.sets.insert(slot, found.clone());
         }
         Ok(found)
     }

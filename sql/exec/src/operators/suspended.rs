@@ -2,16 +2,13 @@
 //!
 //! The caller keeps the rest the same: the snapshot, the environment and the parameters.
 
-use super::spill::Shared;
-use super::{Exec, Operator, Outer, lookup, subplan, system_scan, volatile_cte};
+use super::caches::Caches;
+use super::{Exec, Operator, Outer};
 use crate::kv::Scratch;
-use crate::lazy::LazyMap;
-use std::collections::BTreeMap;
+use crate::lazy::Lazy;
 use std::mem::swap;
 use std::sync::{Arc, Mutex, PoisonError};
 use trandb_memory::{Account, Charge, Kind};
-use trandb_sql_catalog::definitions::ObjectId;
-use trandb_sql_expr::eval::Slot;
 use trandb_sql_expr::plan::Plan;
 use trandb_sql_types::error::Result;
 use trandb_sql_types::value::{Row, weight};
@@ -32,14 +29,8 @@ struct State {
     memory: usize,
     transit: usize,
     charge: Charge,
-    slots: BTreeMap<usize, Slot>,
-    function_slots: Vec<usize>,
+    caches: Lazy<Caches>,
     setting_changes: u64,
-    sets: LazyMap<usize, Arc<subplan::Found>>,
-    named: LazyMap<usize, Shared>,
-    volatile_ctes: LazyMap<usize, volatile_cte::VolatileCte>,
-    system_rows: LazyMap<ObjectId, system_scan::SystemRows>,
-    lookups: LazyMap<usize, lookup::Known>,
     scratch: Option<Box<dyn Scratch>>,
 }
 
@@ -48,14 +39,8 @@ impl State {
         swap(&mut self.memory, &mut exec.memory);
         swap(&mut self.transit, &mut exec.transit);
         swap(&mut self.charge, &mut exec.charge);
-        swap(&mut self.slots, &mut exec.slots);
-        swap(&mut self.function_slots, &mut exec.function_slots);
+        swap(&mut self.caches, &mut exec.caches);
         swap(&mut self.setting_changes, &mut exec.setting_changes);
-        swap(&mut self.sets, &mut exec.sets);
-        swap(&mut self.named, &mut exec.named);
-        swap(&mut self.volatile_ctes, &mut exec.volatile_ctes);
-        swap(&mut self.system_rows, &mut exec.system_rows);
-        swap(&mut self.lookups, &mut exec.lookups);
         swap(&mut self.scratch, &mut exec.scratch);
     }
 }
@@ -121,14 +106,8 @@ impl SuspendedQuery {
             memory: 0,
             transit: 0,
             charge: account.charge(Kind::Statement),
-            slots: BTreeMap::new(),
-            function_slots: Vec::new(),
+            caches: Lazy::default(),
             setting_changes: 0,
-            sets: LazyMap::default(),
-            named: LazyMap::default(),
-            volatile_ctes: LazyMap::default(),
-            system_rows: LazyMap::default(),
-            lookups: LazyMap::default(),
             scratch: None,
         }
     }

@@ -141,10 +141,10 @@ impl<'p> SystemScan<'p> {
             if let (column, Wanted::Oids(ids)) = &wanted[at] { Some((*column, ids)) } else { None }
         });
 
-        if !exec.system_rows.contains_key(&table.id) {
+        if !exec.caches.system_rows.contains_key(&table.id) {
             Box::pin(counters::fetch_for(table, exec.environment, &*exec.database)).await;
         }
-        let mut known = exec.system_rows.remove(&table.id).unwrap_or_default();
+        let mut known = exec.caches.system_rows.remove(&table.id).unwrap_or_default();
         let prefers_index = oids.is_some()
             && (known.all.is_some()
                 || estimated_rows(table, exec.environment).is_some_and(|rows| known.looked_up as f64 > rows));
@@ -165,7 +165,7 @@ impl<'p> SystemScan<'p> {
                 None => known.all.clone().unwrap_or_default(),
             }
         };
-        exec.system_rows.insert(table.id, known);
+        exec.caches.system_rows.insert(table.id, known);
         Ok(rows)
     }
 }

@@ -39,7 +39,7 @@ impl VolatileCte {
     /// None if the query should run at once: it has no effects, or the statement's changes could affect its rows.
     pub(super) fn of(plan: &Arc<Plan>, outer: &Outer, exec: &Exec<'_>) -> Option<Self> {
         let can_wait = (plan.is_volatile()
-            || exec.volatile_ctes.keys().any(|id| plan.cte_references(*id) > 0))
+            || exec.caches.volatile_ctes.keys().any(|id| plan.cte_references(*id) > 0))
             && !plan.locks_rows()
             && plan.changes().is_empty()
             && (exec.written.is_none() || !reads_tables(plan));
@@ -137,10 +137,10 @@ impl CteReader {
         is_deferred: Option<fn(&Expr) -> bool>,
         exec: &mut Exec<'_>,
     ) -> Result<Option<Vec<Row>>> {
-        let cte = exec.volatile_ctes.remove(&self.id);
+        let cte = exec.caches.volatile_ctes.remove(&self.id);
         let mut cte = cte.ok_or_else(|| SqlError::internal("a WITH query was read after it had failed"))?;
         let rows = cte.read(self.position, is_deferred, exec).await?;
-        exec.volatile_ctes.insert(self.id, cte);
+        exec.caches.volatile_ctes.insert(self.id, cte);
         self.position += rows.len();
         Ok(Some(rows).filter(|rows| !rows.is_empty()))
     }

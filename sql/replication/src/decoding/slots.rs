@@ -48,7 +48,7 @@ fn single_row(tag: &str, columns: [(&str, Value); 4]) -> StatementResult {
     };
     let fields = columns.iter().map(field).collect();
     StatementResult::Rows {
-        fields,
+        fields: Vec::into(fields),
         rows: vec![columns.map(|(_, value)| value).to_vec()],
         tag: tag.to_owned(),
         names: None,

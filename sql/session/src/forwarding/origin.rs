@@ -244,5 +244,5 @@ fn rows_of(fields: Vec<Field>, tag: String, mut packed: &[u8]) -> Result<Stateme
     while !packed.is_empty() {
         rows.push(unpack(&mut packed)?);
     }
-    Ok(StatementResult::Rows { fields, rows, tag, names: None, taken: 0 })
+    Ok(StatementResult::Rows { fields: fields.into(), rows, tag, names: None, taken: 0 })
 }

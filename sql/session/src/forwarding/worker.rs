@@ -158,6 +158,7 @@ impl Session {
     }
 
     /// Does so for a statement in a routine, unless its transaction and the [`Report`] have all of its effects.
+    #[inline]
     pub(crate) fn check_forwarded_statement(&mut self, statement: &Statement) -> Result<()> {
         match statement {
             Statement::Query(_)

@@ -16,7 +16,7 @@ use trandb_sql_catalog::index::markers;
 use trandb_sql_catalog::statistics::{query_id, without_constants};
 use trandb_sql_exec::kv::SqlTransaction;
 use trandb_sql_expr::functions::Environment;
-use trandb_sql_expr::plan::{Change, Plan};
+use trandb_sql_expr::plan::{Change, ChangeKind, Plan};
 use trandb_sql_planner::optimize::advice::{candidates, each_index, each_scan_mut};
 use trandb_sql_planner::optimize::{Optimizer, bind_parameters};
 use trandb_sql_types::budget::{Allowance, TURN};
@@ -257,13 +257,11 @@ pub fn note_writes(session: &mut Session, change: &Change, rows: u64, environmen
     if rows == 0 || !is_eligible(table) && !table.is_partitioned() {
         return;
     }
-    let is_whole = change.performs(TriggerEvent::Insert) || change.performs(TriggerEvent::Delete);
-    let places = if is_whole { &[][..] } else { &change.facts().updated_places };
-    let columns = places.iter().filter_map(|place| Some(Write::Column(table.columns.get(*place)?.id)));
-    environment.statements.workload.record_writes(
-        table.id,
-        columns.chain(is_whole.then_some(Write::Row)),
-        rows,
-        now,
-    );
+    let workload = &environment.statements.workload;
+    let is_update = matches!(change.kind, ChangeKind::Update { .. });
+    if !is_update && (change.performs(TriggerEvent::Insert) || change.performs(TriggerEvent::Delete)) {
+        return workload.record_writes(table.id, std::iter::once(Write::Row), rows, now);
+    }
+    let columns = change.facts().updated_places.iter().filter_map(|place| table.columns.get(*place));
+    workload.record_writes(table.id, columns.map(|column| Write::Column(column.id)), rows, now);
 }

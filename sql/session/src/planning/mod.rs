@@ -25,6 +25,7 @@ use std::sync::{Arc, OnceLock};
 use table_uses::{Uses, uses_of_plan};
 use trandb_sql_catalog::definitions::{Catalog, ObjectId, Volatility};
 use trandb_sql_catalog::store::ReadScope;
+use trandb_sql_exec::operators::BoundQuery;
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::plan::{
     AggregateKind, Change, Expr, Kind, Plan, RowsSource, Scan, SubplanKind, TargetKind, returns_sets,
@@ -66,6 +67,8 @@ pub(crate) struct Plans {
     pub(crate) watch: Option<Watch>,
     /// The result of [`Plan::read_scope`] for the generic plan.
     pub(crate) read_scope: OnceLock<Option<ReadScope>>,
+    /// See [`Self::bound_query`].
+    bound: OnceLock<BoundQuery>,
     /// Whether it pays to run the generic plan at its leader.
     pub(crate) is_worth_forwarding: OnceLock<bool>,
     pub(crate) summary: Summary,
@@ -75,12 +78,19 @@ pub(crate) struct Plans {
 
 impl Plans {
     /// The weak table locks of the generic plan, and all objects whose definitions the statement relies on.
+    #[inline]
     pub(crate) fn uses(&self, catalog: &Catalog) -> &(Uses, Arc<[ObjectId]>) {
         self.summary.uses.get_or_init(|| {
             let uses = uses_of_plan(&self.generic, &self.summary.named, catalog);
             let objects = uses.iter().map(|(id, _)| id).chain(&self.summary.named).copied().collect();
             (uses, objects)
         })
+    }
+
+    /// The generic plan of a query, bound to its executor.
+    #[inline]
+    pub(crate) fn bound_query(&self) -> &BoundQuery {
+        self.bound.get_or_init(|| BoundQuery::of(self.generic.clone()))
     }
 
     /// An estimate of their memory.
@@ -159,7 +169,8 @@ impl Planned {
 }
 
 impl Plans {
-    /// The columns of its result, for a function that runs it repeatedly.
+    /// The columns of its result.
+    #[inline]
     pub(crate) fn shared_fields(&self) -> Arc<[Field]> {
         self.summary.fields.get_or_init(|| self.generic.fields().into()).clone()
     }
@@ -177,6 +188,7 @@ impl Plans {
             summary: Summary::default(),
             estimated_rows: None,
             read_scope: OnceLock::new(),
+            bound: OnceLock::new(),
             is_worth_forwarding: OnceLock::new(),
         }
     }
@@ -388,6 +400,7 @@ impl Session {
                 reads_clock,
                 watch,
                 read_scope: OnceLock::new(),
+                bound: OnceLock::new(),
                 is_worth_forwarding: OnceLock::new(),
             },
             params,

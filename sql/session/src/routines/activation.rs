@@ -8,6 +8,7 @@ use super::inline::{InlinedCalls, InlinedFunction, inline_calls, may_inline};
 use crate::planning::demand::Demand;
 use crate::planning::prepared::PlanKey;
 use crate::schema::table_locks::weak::rely_on;
+use crate::statement::start::Ready;
 use crate::statement_result::Typed;
 use crate::{Open, Prepared, Session};
 use std::collections::BTreeMap;
@@ -67,6 +68,7 @@ pub(super) struct Cached {
 }
 
 impl Cached {
+    #[inline]
     fn fits(&self, generation: &Arc<Generation>, types: &[Declared]) -> bool {
         Arc::ptr_eq(&self.generation, generation)
             && self.variables.names.iter().all(|(name, ty)| types[name.slot] == *ty)
@@ -124,6 +126,7 @@ pub(super) fn find_or_add<T>(
 
 impl Session {
     /// Whether an environment has the current transaction, catalog and settings.
+    #[inline]
     pub(super) fn is_unchanged_since(&self, environment: &Environment) -> bool {
         self.open.as_ref().is_some_and(|open| {
             Arc::ptr_eq(&open.deferred, &environment.deferred)
@@ -162,6 +165,12 @@ impl Session {
     }
 }
 
+/// The plan that a statement of a loop has used last.
+struct Recent {
+    cached: Arc<Cached>,
+    ready: Option<Ready>,
+}
+
 pub(crate) struct Activation<'a> {
     pub(crate) session: &'a mut Session,
     pub(crate) code: &'a Code,
@@ -171,7 +180,7 @@ pub(crate) struct Activation<'a> {
     /// It is replaced when the session changes.
     state: Option<(Arc<Environment>, Arc<Generation>)>,
     /// The plan that each statement has used last, by its ID. None before the first loop.
-    recent: Option<Vec<Option<Arc<Cached>>>>,
+    recent: Option<Vec<Option<Recent>>>,
     /// The size of the rows that it holds, once there are any.
     held: Option<(usize, Charge)>,
     /// The catalog to which the types of its variables belong.
@@ -210,6 +219,7 @@ impl<'a> Activation<'a> {
     }
 
     /// After its transaction may have moved to a later catalog: gives the variables their present types.
+    #[inline]
     pub(crate) fn follow_types(&mut self) -> Result<()> {
         let Some((open, known)) = self.session.open.as_ref().zip(self.known.as_mut()) else { return Ok(()) };
         if !Arc::ptr_eq(known, &open.catalog) {
@@ -277,7 +287,7 @@ impl<'a> Activation<'a> {
     #[inline]
     fn recent(&self, sql: &Sql) -> Option<(&Arc<Cached>, &Environment)> {
         let (cached, (environment, generation)) =
-            (self.recent.as_ref()?.get(sql.id)?.as_ref()?, self.state.as_ref()?);
+            (&self.recent.as_ref()?.get(sql.id)?.as_ref()?.cached, self.state.as_ref()?);
         (cached.fits(generation, &self.types) && self.session.is_unchanged_since(environment))
             .then_some((cached, &**environment))
     }
@@ -288,10 +298,23 @@ impl<'a> Activation<'a> {
         }
         let cached = self.shared_plan(sql);
         if let Some(recent) = &mut self.recent {
-            recent.resize(recent.len().max(sql.id + 1), None);
-            recent[sql.id] = Some(cached.clone());
+            recent.resize_with(recent.len().max(sql.id + 1), || None);
+            recent[sql.id] = Some(Recent { cached: cached.clone(), ready: None });
         }
         cached
+    }
+
+    /// The session, the variables and, in a loop, the last execution of a statement. [`Self::cached`] must have just returned its plan.
+    #[inline]
+    pub(super) fn parts_for(&mut self, sql: &Sql) -> (&mut Session, &[Value], Option<&mut Option<Ready>>) {
+        let Self { session, values, state, recent, .. } = self;
+        let ready = recent.as_mut().and_then(|recent| recent.get_mut(sql.id)?.as_mut()).map(|recent| {
+            let is_current =
+                |ready: &Ready| state.as_ref().is_some_and(|(now, _)| Arc::ptr_eq(now, &ready.environment));
+            recent.ready.take_if(|ready| !is_current(ready));
+            &mut recent.ready
+        });
+        (session, values, ready)
     }
 
     /// The plan of a statement that all calls of the function share.

@@ -227,7 +227,13 @@ impl Session {
                 for (field, value) in fields.iter_mut().zip(row.iter()) {
                     field.ty = present_type(field.ty, value, &environment.catalog, self.require_open()?)?;
                 }
-                StatementResult::Rows { fields, rows: vec![row.to_vec()], tag, names: None, taken: 0 }
+                StatementResult::Rows {
+                    fields: fields.into(),
+                    rows: vec![row.to_vec()],
+                    tag,
+                    names: None,
+                    taken: 0,
+                }
             }
             _ => StatementResult::Done(tag),
         })

@@ -4,6 +4,7 @@ use super::Activation;
 use crate::planning::demand::Demand;
 use crate::planning::explain_options::analyzed;
 use crate::statement::explain::analyze_nested;
+use crate::statement::start::Ready;
 use crate::statement_result::{Outcome, Typed};
 use crate::transaction::predecessors::{admits_predecessors, is_pipelined};
 use crate::{Prepared, Session, StatementResult};
@@ -106,7 +107,7 @@ impl Session {
                     self.check_cancelled()?;
                 }
                 let prepared = Prepared::nested(Some(statement), &text[range]);
-                let result = self.run_nested(&prepared, &variables, &values, demand).await;
+                let result = self.run_nested((&prepared, &mut None), &variables, &values, demand).await;
                 self.apply_zone_settings();
                 outcome = result.map_err(|error| in_statement(error, text))?;
             }
@@ -116,14 +117,16 @@ impl Session {
 
     async fn run_nested(
         &mut self,
-        prepared: &Prepared,
+        (prepared, ready): (&Prepared, &mut Option<Ready>),
         variables: &Arc<Variables>,
         values: &[Value],
         demand: Demand,
     ) -> Result<Outcome> {
         let Some(statement) = &prepared.statement else { return Ok(Outcome::default()) };
-        check_allowed(statement, self.nesting.is_read_only)?;
-        self.check_forwarded_statement(statement)?;
+        if ready.is_none() {
+            check_allowed(statement, self.nesting.is_read_only)?;
+            self.check_forwarded_statement(statement)?;
+        }
         let is_query = matches!(statement, Statement::Query(_));
         self.routines.suspended = None;
         self.nesting.demand = if is_query { demand } else { Demand::All };
@@ -140,7 +143,7 @@ impl Session {
             _ => None,
         };
         let outcome = match self.is_nested() && (is_query || matches!(statement, Statement::Dml(_))) {
-            true => self.run_in_function(prepared, statement, values).await,
+            true => self.run_in_function((prepared, ready), statement, values).await,
             false => boxed(|| self.run_like_client(prepared, statement, values)).await,
         };
         (self.nesting.frame.variables, self.nesting.demand) = (None, Demand::All);
@@ -169,7 +172,7 @@ impl Session {
 
         Ok(match answer? {
             StatementResult::Rows { fields, rows, .. } => {
-                Outcome { count: Some(rows.len() as u64), rows: Some((fields.into(), rows)), is_change }
+                Outcome { count: Some(rows.len() as u64), rows: Some((fields, rows)), is_change }
             }
             StatementResult::Done(tag) => Outcome {
                 count: tag.rsplit(' ').next().and_then(|count| count.parse().ok()),
@@ -198,14 +201,20 @@ impl Activation<'_> {
                     cached.prepared.get_or_init(|| Prepared::nested(statement, &sql.text))
                 }
             };
-            let outcome = self.session.run_nested(prepared, &cached.variables, &self.values, demand).await;
+            let mut unkept = None;
+            let (session, values, ready) = self.parts_for(sql);
+            let ready = ready.unwrap_or(&mut unkept);
+            let outcome = session.run_nested((prepared, ready), &cached.variables, values, demand).await;
             self.session.apply_zone_settings();
-            outcome.and_then(|outcome| self.follow_types().map(|()| outcome)).map_err(|error| {
-                if self.code.routine.language_name() == "sql" {
-                    error
-                } else {
-                    in_statement(error, &sql.text)
-                }
+            let error = match outcome {
+                Ok(_) if let Err(error) = self.follow_types() => error,
+                Ok(_) => return outcome,
+                Err(error) => error,
+            };
+            Err(if self.code.routine.language_name() == "sql" {
+                error
+            } else {
+                in_statement(error, &sql.text)
             })
         })
     }

@@ -86,7 +86,7 @@ impl Session {
         if name.eq_ignore_ascii_case("all") {
             let rows = self.settings.shown_rows(&self.environment(self.cached_catalog()));
             return Ok(StatementResult::Rows {
-                fields: show_fields(name),
+                fields: show_fields(name).into(),
                 rows,
                 tag: "SHOW".to_owned(),
                 names: None,
@@ -100,7 +100,7 @@ impl Session {
             return Err(SqlError::new(state::UNDEFINED_OBJECT, message));
         };
         Ok(StatementResult::Rows {
-            fields: show_fields(name),
+            fields: show_fields(name).into(),
             rows: vec![vec![Value::text(shown_setting(name, value))]],
             tag: "SHOW".to_owned(),
             names: None,

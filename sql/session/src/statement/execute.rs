@@ -7,10 +7,12 @@ use crate::planning::explain_options::analyzed;
 use crate::transaction::predecessors::{admits_predecessors, is_pipelined, is_row_count};
 use crate::{Prepared, Receiver, Session, StatementResult, Status};
 use futures_util::future::BoxFuture;
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 use trandb_api::boxed;
 use trandb_sql_catalog::counters::Event;
+use trandb_sql_catalog::definitions::Catalog;
 use trandb_sql_catalog::store::ReadScope;
 use trandb_sql_types::error::{Result, SqlError, SqlReason, state};
 use trandb_sql_types::parse::ast::{Statement, Transaction};
@@ -164,8 +166,9 @@ impl Session {
             if self.open.is_none() {
                 let scope =
                     if is_alone && run == 1 { self.read_scope(prepared, statement).await? } else { None };
+                let has_scope = scope.is_some();
                 self.begin(None, None, true, scope).await?;
-                if is_alone && run == 1 && scope.is_none() && self.settings.known().staleness.is_some() {
+                if is_alone && run == 1 && !has_scope && self.settings.known().staleness.is_some() {
                     Box::pin(self.make_query_stale(prepared, statement)).await?;
                 }
                 if let Some(open) = self.open.as_mut().filter(|_| is_alone) {
@@ -288,8 +291,12 @@ impl Session {
             .hint("A table has no history from before it was truncated, rewritten or dropped.")
     }
 
-    /// The read scope of an autocommit query, or `None` if the statement does more than read.
-    async fn read_scope(&mut self, prepared: &Prepared, statement: &Statement) -> Result<Option<ReadScope>> {
+    /// The read scope and the catalog of an autocommit query, or `None` if the statement does more than read.
+    async fn read_scope(
+        &mut self,
+        prepared: &Prepared,
+        statement: &Statement,
+    ) -> Result<Option<(ReadScope, Arc<Catalog>)>> {
         if !matches!(analyzed(statement).unwrap_or(statement), Statement::Query(_)) {
             return Ok(None);
         }
@@ -297,7 +304,9 @@ impl Session {
         let authority = self.authority_among(&self.shared.database.authority());
         let plans = self.planned_as(&authority, prepared, &catalog, false)?;
         Ok(match &*plans.generic {
-            Planned::Query(query) => *plans.read_scope.get_or_init(|| query.plan.read_scope()),
+            Planned::Query(query) => {
+                plans.read_scope.get_or_init(|| query.plan.read_scope()).zip(Some(catalog))
+            }
             _ => None,
         })
     }

@@ -136,7 +136,7 @@ pub(super) async fn run_explain(
         );
     }
     let (fields, tag) = (fields(options), "EXPLAIN".to_owned());
-    Ok(StatementResult::Rows { fields, rows, tag, names: None, taken: 0 })
+    Ok(StatementResult::Rows { fields: fields.into(), rows, tag, names: None, taken: 0 })
 }
 
 /// The end of the JSON format, after the last member of the statement's object.

@@ -15,4 +15,5 @@ mod execute;
 pub(crate) mod explain;
 mod fast_path;
 mod run;
+pub(crate) mod start;
 mod utility;

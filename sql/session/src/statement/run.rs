@@ -1,23 +1,23 @@
 //! Runs queries and the statements that change rows.
 
 use super::cursors::CursorQuery;
-use crate::errors::{read_only_transaction, without_transaction};
+use super::start::Ready;
+use crate::errors::read_only_transaction;
 use crate::planning::automatic_indexes::{Execution, Watched, begin_watched, end_watched, note_writes};
 use crate::planning::demand::{Demand, Prefix};
 use crate::planning::tokens::begin_token_read;
-use crate::planning::{Planned, Plans, Summary};
+use crate::planning::{Planned, Summary};
 use crate::schema::constraint_validity::{invalidate, invalidated_constraints};
 use crate::schema::table_locks::wait::Wait;
 use crate::schema::table_locks::weak::{rely_on_planned, use_tables};
 use crate::statement_result::Outcome;
-use crate::{Open, Prepared, Receiver, Session, StatementResult};
-use std::sync::Arc;
+use crate::{Prepared, Receiver, Session, StatementResult};
+use core::fmt::NumBuffer;
 use trandb_api::{Immediate, boxed};
-use trandb_sql_catalog::definitions::{Catalog, ObjectId, TEMPORARY};
-use trandb_sql_catalog::privileges::Authority;
+use trandb_sql_catalog::definitions::TEMPORARY;
 use trandb_sql_catalog::store::{CATALOG, ReadScope};
 use trandb_sql_exec::operators::dml::{Changed, require_fetched_key, run};
-use trandb_sql_exec::operators::{Exec, Operator, Outer, ShortQuery};
+use trandb_sql_exec::operators::{BoundQuery, Exec, Operator, Outer, ShortQuery};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::environment::SideEffects;
 use trandb_sql_expr::plan::{Change, ChangeKind};
@@ -29,16 +29,11 @@ use trandb_sql_types::value::{Row, Value, weight};
 /// The result size from which rows are streamed during execution. A smaller result is buffered, so its statement can be retried.
 pub(crate) const STREAMED_FROM: usize = 4 << 20;
 
+/// Enough for the command tag of any statement with a plan.
+const TAG_BYTES: usize = 32;
+
 /// How often a statement starts again because its definitions have changed, before it fails with `40001`.
 const RESTARTS_MAX: usize = 8;
-
-/// A statement that has its snapshot and its plan.
-struct Ready {
-    plans: Arc<Plans>,
-    /// The plan of this execution.
-    planned: Arc<Planned>,
-    environment: Arc<Environment>,
-}
 
 /// The result of a plan.
 struct Executed {
@@ -66,10 +61,10 @@ fn command_tag(planned: &Planned, count: u64) -> String {
         },
         _ => "SELECT ",
     };
-    match count {
-        1 => [command, "1"].concat(),
-        _ => format!("{command}{count}"),
-    }
+    let mut tag = String::with_capacity(TAG_BYTES);
+    tag.push_str(command);
+    tag.push_str(count.format_into(&mut NumBuffer::new()));
+    tag
 }
 
 impl Session {
@@ -89,8 +84,9 @@ impl Session {
             let count = boxed(|| invalidate(self, (prepared, statement), *query, params)).await?;
             return Ok(StatementResult::Done(format!("UPDATE {count}")));
         }
+        let mut ready = None;
         let (ready, Executed { rows, count, taken, suspended }) =
-            self.plan_and_run(prepared, statement, params, receiver).await?;
+            self.plan_and_run((prepared, &mut ready), statement, params, receiver).await?;
         let is_outermost = !self.is_nested();
         if let Some(open) = self.open.as_mut().filter(|open| is_outermost && !open.is_implicit)
             && open.store.validates_reads()
@@ -100,28 +96,31 @@ impl Session {
 
         let tag = command_tag(&ready.planned, count);
         let Some(rows) = rows else { return Ok(StatementResult::Done(tag)) };
-        let fields = ready.planned.fields().to_vec();
         if let Statement::Declare(declared) = statement {
-            let opened = (fields, rows, suspended);
-            return boxed(|| self.declare(declared, prepared.full_text(), opened, ready.environment)).await;
+            let (opened, environment) =
+                ((ready.planned.fields().to_vec(), rows, suspended), ready.environment.clone());
+            return boxed(|| self.declare(declared, prepared.full_text(), opened, environment)).await;
         }
         self.routines.suspended = suspended;
-        let names = ready.plans.summary.shows_names.then_some(ready.environment);
-        Ok(StatementResult::Rows { fields, rows, tag, names, taken })
+        let names = ready.plans.summary.shows_names.then(|| ready.environment.clone());
+        Ok(StatementResult::Rows { fields: ready.plans.shared_fields(), rows, tag, names, taken })
     }
 
-    /// Runs a function's query or change, which needs no command tag, in the open transaction.
+    /// Runs a function's query or change, which needs no command tag, in the open transaction. `ready` keeps its plan for the next
+    /// execution, and must be cleared if the function's environment changes.
     pub(crate) async fn run_in_function(
         &mut self,
-        prepared: &Prepared,
+        (prepared, ready): (&Prepared, &mut Option<Ready>),
         statement: &Statement,
         params: &[Value],
     ) -> Result<Outcome> {
-        if let Some(query) = catalog_update(statement) {
+        if ready.is_none()
+            && let Some(query) = catalog_update(statement)
+        {
             let count = boxed(|| invalidate(self, (prepared, statement), *query, params)).await?;
             return Ok(Outcome { rows: None, count: Some(count), is_change: true });
         }
-        let (ready, executed) = self.plan_and_run(prepared, statement, params, None).await?;
+        let (ready, executed) = self.plan_and_run((prepared, ready), statement, params, None).await?;
         self.routines.suspended = executed.suspended;
         Ok(Outcome {
             rows: executed.rows.map(|rows| (ready.plans.shared_fields(), rows)),
@@ -130,54 +129,37 @@ impl Session {
         })
     }
 
-    /// Begins a statement, whose first read takes its snapshot. Returns its catalog, and whether cached plans do not apply to that.
-    pub(super) async fn start_statement(
-        &mut self,
-        statement: &Statement,
-        params: &[Value],
-    ) -> Result<(Arc<Catalog>, bool)> {
-        if self.may_become_stale() {
-            boxed(|| self.become_stale()).await?;
-        }
-        let open = self.open.as_mut().ok_or_else(without_transaction)?;
-        open.store.lock_timeout = self.settings.known().lock_timeout;
-        let catalog = match self.unchanged_catalog() {
-            Some(catalog) => catalog,
-            None => boxed(|| self.next_catalog()).await?,
-        };
-        if matches!(statement, Statement::Query(_) | Statement::Dml(_)) {
-            self.temporary.check_semantics(&catalog)?;
-        }
-        self.begin_statement();
-        self.locate_cursor_row(statement, params)?;
-        Ok(match self.catalog_for_snapshot(&catalog) {
-            Some(usable) => (usable, true),
-            None => (catalog, self.transaction().has_new_catalog),
-        })
-    }
-
     /// Plans a statement, takes its table locks and runs it. It starts again if it meets a later catalog before it has had any effect.
-    async fn plan_and_run(
+    async fn plan_and_run<'r>(
         &mut self,
-        prepared: &Prepared,
+        (prepared, slot): (&Prepared, &'r mut Option<Ready>),
         statement: &Statement,
         params: &[Value],
         mut receiver: Option<(&mut dyn Receiver, &mut u64)>,
-    ) -> Result<(Ready, Executed)> {
+    ) -> Result<(&'r Ready, Executed)> {
         let mut restarts = 0;
+        slot.take_if(|ready| !self.repeat_statement(ready));
         loop {
-            let (mut ready, users) = match self.plan_statement(prepared, statement, params).await {
-                Err(error)
-                    if error.state().starts_with("42")
-                        && boxed(|| self.wait_for_change(statement, prepared.params.clone())).await? =>
-                {
-                    continue;
-                }
-                planned => planned?,
+            let ready = match slot {
+                Some(ready) => ready,
+                None => match self.plan_statement(prepared, statement, params).await {
+                    Err(error)
+                        if error.state().starts_with("42")
+                            && boxed(|| self.wait_for_change(statement, prepared.params.clone())).await? =>
+                    {
+                        continue;
+                    }
+                    planned => slot.insert(planned?),
+                },
             };
-            let uses =
-                rely_on_planned(self, (&ready.plans, &ready.planned), &ready.environment.catalog, users);
+            let uses = rely_on_planned(
+                self,
+                (&ready.plans, &ready.planned),
+                &ready.environment.catalog,
+                ready.users.clone(),
+            );
             if !self.holds_weak_locks(&uses) && use_tables(self, &uses, Wait::of(self)).await? {
+                *slot = None;
                 continue;
             }
             drop(uses);
@@ -185,7 +167,7 @@ impl Session {
             let lent = receiver
                 .as_mut()
                 .map(|(receiver, taken)| (&mut **receiver as &mut dyn Receiver, &mut **taken));
-            match self.run_ready(&mut ready, prepared, statement, params, lent).await {
+            match self.run_ready(ready, prepared, statement, params, lent).await {
                 Err(error)
                     if error.is(SqlReason::OutdatedDefinition)
                         && restarts < RESTARTS_MAX
@@ -194,45 +176,12 @@ impl Session {
                         && receiver.as_ref().is_none_or(|(_, taken)| **taken == 0)
                         && self.locks.permit_retry(&error) =>
                 {
-                    restarts += 1;
+                    (*slot, restarts) = (None, restarts + 1);
                     self.shared.catalog(true).await?;
                 }
-                executed => return Ok((ready, executed?)),
+                executed => return Ok((slot.as_ref().expect("it has run"), executed?)),
             }
         }
-    }
-
-    /// Also returns the cluster's users.
-    async fn plan_statement(
-        &mut self,
-        prepared: &Prepared,
-        statement: &Statement,
-        params: &[Value],
-    ) -> Result<(Ready, Arc<Authority>)> {
-        // The one-time report of lost locks must not keep their release from running. Commits check them anyway.
-        if self.locks.are_held() && prepared.text().text.to_ascii_lowercase().contains("pg_advisory_unlock") {
-            drop(boxed(|| self.locks.verify()).await);
-        }
-        let (catalog, is_new) = self.start_statement(statement, params).await?;
-        self.require_origin_catalog(catalog.version)?;
-        if let Statement::Declare(declared) = statement {
-            self.check_declaration(declared)?;
-        }
-        let users = self.shared.database.authority();
-        let authority = self.authority_among(&users);
-        let plans = self.planned_as(&authority, prepared, &catalog, is_new)?;
-
-        let shares_environment = self.is_nested() && !is_new && self.nesting.frame.cursor_row.is_none();
-        let environment = match shares_environment {
-            true => self.function_environment(authority, catalog),
-            false => Arc::new(self.environment_as(authority, catalog)),
-        };
-        let planned = self.plan_for(&plans, params, &environment)?;
-        if !Arc::ptr_eq(&planned, &plans.generic) {
-            let optimizer = self.watched_optimizer(&environment);
-            prepared.set_estimated_rows(planned.estimated_rows(&plans.summary, &optimizer));
-        }
-        Ok((Ready { plans, planned, environment }, users))
     }
 
     async fn run_ready(
@@ -257,9 +206,7 @@ impl Session {
         }
         let execution = Execution { prepared, plans, params, environment };
         let watched = match &plans.watch {
-            Some(watch) if !watch.has_automatic && Arc::ptr_eq(&ready.planned, &plans.generic) => {
-                Some(Watched::without_indexes(self))
-            }
+            Some(watch) if !watch.has_automatic && ready.is_generic() => Some(Watched::without_indexes(self)),
             Some(_) => Some(boxed(|| begin_watched(self, execution, &mut ready.planned)).await?),
             None => None,
         };
@@ -269,7 +216,7 @@ impl Session {
 
         if let Planned::Query(query) = &*plans.generic
             && !self.nesting.is_read_only
-            && Arc::ptr_eq(&ready.planned, &plans.generic)
+            && ready.is_generic()
             && *plans.read_scope.get_or_init(|| query.plan.read_scope()) == Some(ReadScope::Key)
         {
             self.transaction().store.views.current.reads_one_key = true;
@@ -290,65 +237,17 @@ impl Session {
         executed
     }
 
-    /// The result of [`Self::next_catalog`] if that has nothing to do, because the transaction has the node's current catalog.
-    #[inline]
-    fn unchanged_catalog(&self) -> Option<Arc<Catalog>> {
-        if let Some(catalog) = &self.nesting.shared_catalog {
-            return Some(catalog.clone());
-        }
-        let Open { catalog, written_by, has_new_catalog, .. } = self.open.as_ref()?;
-        let is_unchanged = !has_new_catalog
-            && catalog.version == written_by.version
-            && self.temporary.are_all_in(catalog)
-            && !self.locks.are_held()
-            && self.shared.has_version(catalog.version);
-        is_unchanged.then(|| catalog.clone())
-    }
-
-    /// Updates the transaction's catalog for the next statement.
-    pub async fn next_catalog(&mut self) -> Result<Arc<Catalog>> {
-        if self.nesting.keeps_catalog() {
-            return self.catalog(false).await;
-        }
-        self.transaction().catalog = self.statement_catalog().await?;
-        Ok(self.transaction().catalog.clone())
-    }
-
-    /// Takes a new snapshot, unless the statement shares that of its function's caller.
-    pub fn begin_statement(&mut self) {
-        self.nesting.targets = None;
-        if !self.is_nested() {
-            self.sequence_values.discard_reserves();
-        }
-        self.transaction().has_run = true;
-        if !self.nesting.is_read_only {
-            self.transaction().store.begin_statement();
-        }
-    }
-
-    /// Records what the functions that a statement calls must not disturb.
-    pub fn describe_statement(&mut self, targets: Arc<[ObjectId]>, reads: bool, calls_stable: bool) {
-        self.nesting.targets = Some(targets);
-        if !self.nesting.is_read_only {
-            let view = &mut self.transaction().store.views.current;
-            (view.reads_nothing, view.hides_own_writes) = (!reads && !calls_stable, calls_stable);
-        }
-    }
-
-    pub fn end_statement(&mut self) {
-        self.nesting.targets = None;
-        if !self.nesting.is_read_only {
-            self.transaction().store.end_token_read();
-            self.transaction().store.views.reset();
-        }
-    }
-
     /// How much of a query its statement runs, unless that is all.
-    fn prefix_of(&self, query: &Query, statement: &Statement) -> Option<Prefix> {
+    #[inline]
+    fn prefix_of(
+        &self,
+        (query, short): (&Query, Option<&ShortQuery<'_>>),
+        statement: &Statement,
+    ) -> Option<Prefix> {
         let rows = match (statement, self.nesting.demand) {
             (Statement::Declare(_), _) | (_, Demand::Cursor) => 0,
             (_, Demand::All | Demand::First(_)) => return None,
-            _ if ShortQuery::of(&query.plan).is_some_and(|short| short.reads_one_row()) => return None,
+            _ if short.is_some_and(ShortQuery::reads_one_row) => return None,
             (_, Demand::Portal(prefix)) => return Some(prefix),
             (_, Demand::Loop) => self.loop_rows(query.plan.is_volatile(), true),
         };
@@ -357,7 +256,7 @@ impl Session {
 
     async fn run_query(
         &mut self,
-        (query, Ready { plans, planned, environment }): (&Query, &Ready),
+        (query, ready @ Ready { plans, planned, environment, .. }): (&Query, &Ready),
         statement: &Statement,
         params: &[Value],
         receiver: Option<(&mut dyn Receiver, &mut u64)>,
@@ -367,7 +266,9 @@ impl Session {
         if (self.is_nested() || environment.modes.read_only) && (changes || summary.locks_rows) {
             self.refuse_read_only(statement)?;
         }
-        if let Some(prefix) = self.prefix_of(query, statement).filter(|_| !changes) {
+        let custom = (!ready.is_generic()).then(|| BoundQuery::of(planned.clone()));
+        let short = custom.as_ref().unwrap_or_else(|| plans.bound_query()).short();
+        if let Some(prefix) = self.prefix_of((query, short), statement).filter(|_| !changes) {
             let (rows, suspended) =
                 boxed(|| self.run_prefix(planned.clone(), environment, params, prefix)).await?;
             self.apply_side_effects(environment).await?;
@@ -376,11 +277,11 @@ impl Session {
 
         let has_own_snapshot = !self.nesting.is_read_only;
         let mut exec = self.exec(environment, params);
-        if has_own_snapshot {
+        if has_own_snapshot && plans.read_scope.get() != Some(&Some(ReadScope::Key)) {
             begin_token_read(plans, planned, &mut exec)?;
         }
         let receiver = receiver.filter(|_| matches!(statement, Statement::Query(_)) && !changes);
-        let rows = match &mut ShortQuery::of(&query.plan) {
+        let rows = match short {
             Some(short) if receiver.is_none() || short.returns_one_row() => short.run(&mut exec).await?,
             _ => None,
         };
@@ -433,7 +334,7 @@ impl Session {
     }
 
     /// Applies the statement's pending `set_config` and `pg_notify` calls.
-    #[inline]
+    #[inline(always)]
     pub fn apply_side_effects<'f>(&'f mut self, environment: &Environment) -> Immediate<'f, Result<()>> {
         match environment.take_side_effects() {
             Some(effects) => Immediate::waiting(|| self.apply(effects)),
@@ -475,7 +376,7 @@ impl Session {
         Ok(())
     }
 
-    #[inline]
+    #[inline(always)]
     pub fn exec<'a>(&'a mut self, environment: &'a Environment, params: &'a [Value]) -> Exec<'a> {
         let (database, sequences) = (self.shared.database.clone(), self.shared.sequences.clone());
         let (locks, is_cancelled) = (self.locks.clone(), self.is_cancelled.clone());

@@ -13,13 +13,15 @@ use trandb_sql_exec::kv::{KvTransaction, SessionLink, SqlTransaction};
 use trandb_sql_types::error::{Result, SqlError, state};
 
 impl Session {
+    /// `query` is set if the transaction is one query: its scope, and the catalog for which it was just planned.
     pub async fn begin(
         &mut self,
         isolation: Option<Isolation>,
         read_only: Option<bool>,
         is_implicit: bool,
-        read_scope: Option<ReadScope>,
+        query: Option<(ReadScope, Arc<Catalog>)>,
     ) -> Result<()> {
+        let (read_scope, catalog) = query.unzip();
         if !self.is_nested() {
             self.retained_types.get_mut().unwrap_or_else(PoisonError::into_inner).release_dropped();
         }
@@ -35,7 +37,7 @@ impl Session {
             is_lock_holder: false,
             is_failed: false,
         };
-        self.open_transaction(begin, None, is_implicit).await
+        self.open_transaction(begin, catalog.filter(|_| at.is_none()), is_implicit).await
     }
 
     /// Replaces the open transaction, which has not run a query yet. `catalog` is the current one, if that is known to be also the

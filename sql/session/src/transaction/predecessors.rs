@@ -29,6 +29,7 @@ pub(crate) fn is_row_count(statement: &Statement, result: &Result<StatementResul
 
 impl Session {
     /// Permits early locks or forbids them, and returns the previous setting.
+    #[inline]
     pub(crate) fn set_pipelined(&mut self, is_pipelined: bool) -> bool {
         if let Some(open) = &mut self.open {
             open.store.set_pipelined(is_pipelined);

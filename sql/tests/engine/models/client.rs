@@ -28,7 +28,7 @@ impl Client {
             return Ok(Vec::new());
         };
         let lines = rows.iter().map(|row| {
-            let values = row.iter().zip(&fields).map(|(value, field)| match value.is_null() {
+            let values = row.iter().zip(&*fields).map(|(value, field)| match value.is_null() {
                 true => "NULL".to_owned(),
                 false => shown(value, field.ty, names.as_deref()),
             });

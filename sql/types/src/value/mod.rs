@@ -165,8 +165,16 @@ impl Value {
     }
 
     /// Its approximate size in memory.
+    #[inline]
     pub fn weight(&self) -> usize {
-        let beside = match self {
+        match self {
+            Self::Null | Self::Bool(_) | Self::Int(_) | Self::Float(_) => size_of::<Self>(),
+            _ => size_of::<Self>() + self.heap_bytes(),
+        }
+    }
+
+    fn heap_bytes(&self) -> usize {
+        match self {
             Self::Text(text) | Self::Character(text) => text.len() + 16,
             Self::Bytes(bytes) => bytes.len() + 16,
             Self::Numeric(number) => number.weight(),
@@ -182,8 +190,7 @@ impl Value {
             Self::Array(array) => 32 + array.elements.iter().map(Self::weight).sum::<usize>(),
             Self::Record(fields) => 16 + fields.iter().map(Self::weight).sum::<usize>(),
             _ => 0,
-        };
-        size_of::<Self>() + beside
+        }
     }
 }
 
@@ -217,5 +224,5 @@ impl From<String> for Value {
 /// The approximate size of rows in memory.
 #[inline]
 pub fn weight(rows: &[Row]) -> usize {
-    rows.len() * (size_of::<Row>() + 16) + rows.iter().flatten().map(Value::weight).sum::<usize>()
+    rows.iter().map(|row| size_of::<Row>() + 16 + row.iter().map(Value::weight).sum::<usize>()).sum()
 }

@@ -7,7 +7,7 @@ use trandb_sql_catalog::store::{CATALOG, KeyspaceName, Lock, PackedEntries, Rang
 
 impl KvTransaction {
     /// Whether a read in this mode goes to a coordinator that is ready for it. That begins the coordinator's statement, if it is due.
-    #[inline]
+    #[inline(always)]
     pub(crate) fn begin_local(&mut self, mode: ReadMode) -> bool {
         self.coordinator.is_some()
             && self.token_read.is_none()
@@ -15,6 +15,7 @@ impl KvTransaction {
             && self.begin_due_statement()
     }
 
+    #[inline(always)]
     pub(crate) fn read_local<'k>(
         &mut self,
         keyspace: &KeyspaceName,
@@ -54,6 +55,7 @@ impl KvTransaction {
         Some(page)
     }
 
+    #[inline(always)]
     pub(crate) fn lock_local(
         &mut self,
         keyspace: &KeyspaceName,
@@ -66,6 +68,7 @@ impl KvTransaction {
         coordinator.lock_local(keyspace, key, lock)
     }
 
+    #[inline(always)]
     pub(crate) fn write_local(
         &mut self,
         keyspace: &KeyspaceName,

@@ -174,6 +174,7 @@ impl KvTransaction {
     }
 
     /// Whether all statements share one snapshot, so that updating a row modified since then is a conflict.
+    #[inline]
     pub(crate) fn has_single_snapshot(&self) -> bool {
         self.query.is_some()
             || self.begin.read_only && self.begin.at.is_some()
@@ -181,6 +182,7 @@ impl KvTransaction {
     }
 
     /// Whether its commit validates everything that it reads.
+    #[inline]
     pub(crate) fn validates_reads(&self) -> bool {
         self.begin.isolation == Isolation::Serializable && !self.begin.read_only
     }
@@ -251,6 +253,7 @@ impl KvTransaction {
     }
 
     /// Starts a statement. At `READ COMMITTED` it gets a new snapshot.
+    #[inline]
     pub(crate) fn begin_statement(&mut self) {
         self.end_token_read();
         self.snapshots.begin_statement();

@@ -27,14 +27,17 @@ pub(super) struct Snapshots {
 }
 
 impl Snapshots {
+    #[inline]
     pub(super) fn get(&self) -> StatementSnapshot {
         self.levels.get(self.level).copied().unwrap_or(StatementSnapshot::Pending)
     }
 
+    #[inline]
     pub(super) fn begin_statement(&mut self) {
         self.levels.truncate(self.level);
     }
 
+    #[inline]
     pub(super) fn is_current_in_use(&self) -> bool {
         self.levels.contains(&StatementSnapshot::Current)
     }
@@ -45,9 +48,12 @@ impl Snapshots {
     }
 
     /// The coordinator has taken a snapshot. It also serves the enclosing statements that have not read yet.
+    #[inline]
     pub(super) fn record_snapshot(&mut self) {
-        self.levels.resize(self.levels.len().max(self.level + 1), StatementSnapshot::Pending);
         self.replace(StatementSnapshot::Pending, StatementSnapshot::Current);
+        while self.levels.len() <= self.level {
+            self.levels.push(StatementSnapshot::Current);
+        }
     }
 
     pub(super) fn save(&mut self, slot: usize, at: Timestamp) {
@@ -62,6 +68,7 @@ impl Snapshots {
         Ok(())
     }
 
+    #[inline]
     fn replace(&mut self, old: StatementSnapshot, new: StatementSnapshot) {
         self.levels.iter_mut().filter(|level| **level == old).for_each(|level| *level = new);
     }

@@ -61,7 +61,7 @@ impl KvTransaction {
         Ok(())
     }
 
-    #[inline]
+    #[inline(always)]
     pub(crate) fn end_token_read(&mut self) {
         if self.pinned.is_empty() && self.token_read.is_none() {
             return;

@@ -39,6 +39,7 @@ impl BeforeImages {
         }
     }
 
+    #[inline]
     pub(super) fn is_empty(&self) -> bool {
         self.keyspaces.is_empty()
     }

@@ -12,6 +12,7 @@ use trandb_sql_types::error::{Result, SqlError};
 
 impl SqlTransaction {
     /// Starts a statement. At `READ COMMITTED` it gets a new snapshot.
+    #[inline]
     pub fn begin_statement(&mut self) {
         self.views.reset();
         (self.has_waited, self.single_locks) = (false, 0);
@@ -19,11 +20,13 @@ impl SqlTransaction {
     }
 
     /// Whether all statements share one snapshot, so that updating a row modified since then is a conflict.
+    #[inline]
     pub fn has_single_snapshot(&self) -> bool {
         self.destinations.kv.has_single_snapshot()
     }
 
     /// Whether its commit validates every key that it has read.
+    #[inline]
     pub fn validates_reads(&self) -> bool {
         self.destinations.kv.validates_reads()
     }

@@ -29,6 +29,7 @@ pub struct Definitions {
 }
 
 impl Definitions {
+    #[inline]
     pub fn new(catalog: Arc<Catalog>, users: Arc<Authority>, objects: Arc<[ObjectId]>) -> Self {
         Self { fits_version: catalog.version, catalog, users, objects, fits_snapshot: false }
     }
@@ -80,6 +81,7 @@ impl SqlTransaction {
     }
 
     /// Whether [`Self::check_definitions`] passes without a request.
+    #[inline]
     pub(super) fn are_definitions_current(&self, mode: ReadMode) -> bool {
         let (Some(own), Some(resources)) = (&self.views.current.definitions, &self.destinations.resources)
         else {

@@ -52,6 +52,7 @@ impl Destinations {
     }
 
     /// Whether no other transaction can access a keyspace. It then needs no locks and no validation.
+    #[inline]
     pub(super) fn is_private(&self, keyspace: &str) -> bool {
         is_temporary(keyspace) || self.bulk.as_ref().is_some_and(|bulk| bulk.contains(keyspace))
     }

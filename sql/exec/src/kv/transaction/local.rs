@@ -35,6 +35,7 @@ impl SqlTransaction {
     }
 
     /// The same. Keys that a scan of an index has found need no record of their own: [`Self::forbid_writes`] covers all rows of its table.
+    #[inline(always)]
     pub(crate) fn visit_local<'k>(
         &mut self,
         (keyspace, keys): (&KeyspaceName, impl ExactSizeIterator<Item = &'k [u8]> + Clone),
@@ -89,6 +90,7 @@ impl SqlTransaction {
     }
 
     /// [`Self::lock`] for one key.
+    #[inline(always)]
     pub(crate) fn lock_local(
         &mut self,
         keyspace: &KeyspaceName,

@@ -129,37 +129,41 @@ impl dyn Database + '_ {
 }
 
 impl SqlTransaction {
+    #[inline]
     fn new(destinations: Destinations, session: Option<SessionLink>) -> Box<Self> {
         let locks = match &session {
             Some(session) => TransactionLocks::new(&session.locks),
             None => TransactionLocks::new(&Locks::default()),
         };
-        Box::new(Self {
-            destinations,
-            session,
-            lock_timeout: LockTimeout::new(None),
-            has_waited: false,
-            views: Views::default(),
-            locks,
-            locked_new: 0,
-            single_locks: 0,
-            buffered: Vec::new(),
-            buffer_positions: HashTable::new(),
-            first_new: None,
-            bytes: 0,
-            spare_key: KeyBuilder::default(),
-            spare_rows: FlatRows::default(),
-            new: Vec::new(),
-            has_one_statement: false,
-            written: LazySet::default(),
-            first_row: None,
-            neighbors: 0,
-            read_whole: LazySet::default(),
-            refused: LazyMap::default(),
-            effects: 0,
-            automatic: AutomaticWrites::default(),
-            point_reads: Default::default(),
-        })
+        Box::write(
+            Box::new_uninit(),
+            Self {
+                destinations,
+                session,
+                lock_timeout: LockTimeout::new(None),
+                has_waited: false,
+                views: Views::default(),
+                locks,
+                locked_new: 0,
+                single_locks: 0,
+                buffered: Vec::new(),
+                buffer_positions: HashTable::new(),
+                first_new: None,
+                bytes: 0,
+                spare_key: KeyBuilder::default(),
+                spare_rows: FlatRows::default(),
+                new: Vec::new(),
+                has_one_statement: false,
+                written: LazySet::default(),
+                first_row: None,
+                neighbors: 0,
+                read_whole: LazySet::default(),
+                refused: LazyMap::default(),
+                effects: 0,
+                automatic: AutomaticWrites::default(),
+                point_reads: Default::default(),
+            },
+        )
     }
 
     /// The transaction of a session.
@@ -192,6 +196,7 @@ impl SqlTransaction {
         self.refused.extend(table.batch_keyspace().map(|keyspace| (keyspace.clone(), table.name.clone())));
     }
 
+    #[inline]
     fn check_access(&self, keyspace: &str) -> Result<()> {
         self.refused.get(keyspace).map_or(Ok(()), |table| Err(replaced(table)))
     }
@@ -201,6 +206,7 @@ impl SqlTransaction {
         self.has_one_statement = true;
     }
 
+    #[inline]
     pub fn is_single_statement(&self) -> bool {
         self.has_one_statement
     }
@@ -236,6 +242,7 @@ impl SqlTransaction {
     }
 
     /// Ends a query that either of these has announced.
+    #[inline]
     pub fn end_token_read(&mut self) {
         self.destinations.kv.end_token_read();
     }

@@ -157,6 +157,7 @@ impl SqlTransaction {
     }
 
     /// The mode in which a statement's read is sent to the store.
+    #[inline]
     pub(super) fn store_read_mode(&self, read_mode: ReadMode) -> ReadMode {
         let needs_no_snapshot = self.views.current.reads_one_key && !self.has_single_snapshot();
         if read_mode == ReadMode::Snapshot && needs_no_snapshot { ReadMode::Latest } else { read_mode }

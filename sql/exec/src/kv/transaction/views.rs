@@ -41,6 +41,7 @@ pub struct View {
 }
 
 impl View {
+    #[inline]
     fn is_reading(&self) -> bool {
         !self.reads_nothing && !self.shows_writes
     }
@@ -198,7 +199,20 @@ impl Views {
     }
 
     /// Records that a key is about to be written. `buffered` is its value in the write buffer. Returns whether a view needs its before-image.
+    #[inline]
     pub(super) fn note_write(
+        &mut self,
+        keyspace: &KeyspaceName,
+        key: &Bytes,
+        buffered: Option<&Option<Bytes>>,
+    ) -> bool {
+        (!self.cursors.is_empty()
+            || self.current.hides_own_writes
+            || self.enclosing.iter().any(View::is_reading))
+            && self.keep_images(keyspace, key, buffered)
+    }
+
+    fn keep_images(
         &mut self,
         keyspace: &KeyspaceName,
         key: &Bytes,
@@ -260,8 +274,10 @@ impl Views {
     }
 
     /// Whether a read must apply before-images.
+    #[inline]
     pub(super) fn has_images(&self, keyspace: &str, read_mode: ReadMode) -> bool {
-        self.current.images.has_keyspace(keyspace)
+        !self.current.images.is_empty()
+            && self.current.images.has_keyspace(keyspace)
             && read_mode == ReadMode::Snapshot
             && !self.current.shows_writes
     }

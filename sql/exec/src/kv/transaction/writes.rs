@@ -61,7 +61,7 @@ impl SqlTransaction {
         key: Bytes,
         value: Option<Bytes>,
     ) -> Immediate<'a, Result<()>> {
-        self.put(keyspace, key, value, None)
+        self.put(keyspace, &key, value, None)
     }
 
     /// Writes a key, by [`Self::flush`] at the latest. With `duplicate_error`, which is called only if the write has to wait, the key must be new. Outside of a session nothing is buffered.
@@ -69,13 +69,13 @@ impl SqlTransaction {
     pub fn put<'a>(
         &'a mut self,
         keyspace: &'a KeyspaceName,
-        key: Bytes,
+        key: &Bytes,
         mut value: Option<Bytes>,
         duplicate_error: Option<&(dyn Fn() -> DuplicateError + Sync)>,
     ) -> Immediate<'a, Result<()>> {
         self.effects += 1;
         if self.session.is_none() {
-            let duplicate_error = duplicate_error.map(|make| make());
+            let (key, duplicate_error) = (key.clone(), duplicate_error.map(|make| make()));
             return Immediate::waiting(|| async move {
                 let done = self
                     .destinations
@@ -94,13 +94,13 @@ impl SqlTransaction {
         {
             self.first_row = Some((keyspace.clone(), key.clone()));
         }
-        self.destinations.kv.note_keys(keyspace, [&key]);
-        self.locks.note_write(keyspace, &key);
-        let position = self.buffer_position(keyspace, &key);
+        self.destinations.kv.note_keys(keyspace, [key]);
+        self.locks.note_write(keyspace, key);
+        let position = self.buffer_position(keyspace, key);
         let buffered = position.map(|position| &self.buffered[position].0.value);
-        if !self.views.note_write(keyspace, &key, buffered)
+        if !self.views.note_write(keyspace, key, buffered)
             && position.is_none()
-            && self.write_local(keyspace, &key, &mut value, duplicate_error.is_some()).is_some()
+            && self.write_local(keyspace, key, &mut value, duplicate_error.is_some()).is_some()
         {
             return Immediate::ready(Ok(()));
         }
@@ -115,7 +115,7 @@ impl SqlTransaction {
         }
 
         let duplicate_error = duplicate_error.map(|make| make());
-        let put = Mutation::new(keyspace.clone(), key, value, duplicate_error.is_some());
+        let put = Mutation::new(keyspace.clone(), key.clone(), value, duplicate_error.is_some());
         if self.is_buffer_full() || position.is_some() {
             return Immediate::waiting(|| async move {
                 self.flush().await?;

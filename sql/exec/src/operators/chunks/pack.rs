@@ -113,9 +113,7 @@ pub(super) async fn write_batches(
                 break;
             };
             let key = BatchKey { series: series.clone(), times }.encode(chunk, exec.environment.random());
-            exec.store
-                .put(&compression.keyspace, key, Some(Batch::encode(table, &batch, bytes)?), None)
-                .await?;
+            exec.store.write(&compression.keyspace, key, Some(Batch::encode(table, &batch, bytes)?)).await?;
             exec.pause(batch.len()).await?;
         }
     }

@@ -102,7 +102,7 @@ impl Task {
             self.has_worked |= !rows.is_empty();
             if self.operation == Operation::Compress && !rows.is_empty() {
                 if let Some(keyspace) = table.batch_keyspace().filter(|_| !is_marked) {
-                    exec.store.put(keyspace, marker, Some(Bytes::new()), None).await?;
+                    exec.store.write(keyspace, marker, Some(Bytes::new())).await?;
                 }
                 write_batches(table, self.chunk, rows, exec).await?;
             }
@@ -148,7 +148,7 @@ impl Task {
         if keys.is_empty()
             && first_keys(Range { read_mode: ReadMode::Checked, ..range }, exec).await?.is_empty()
         {
-            return exec.store.put(keyspace, chunk_key(self.chunk), None, None).await.map(|()| true);
+            return exec.store.write(keyspace, chunk_key(self.chunk), None).await.map(|()| true);
         }
 
         let values = self.lock(keyspace, &keys, Lock::Present(LockMode::Exclusive), exec).await?;
@@ -157,7 +157,7 @@ impl Task {
         }
         for key in keys {
             if drops {
-                exec.store.put(keyspace, key, None, None).await?;
+                exec.store.write(keyspace, key, None).await?;
             } else {
                 unpack(table, &key, LockWait::Wait, exec).await?;
             }

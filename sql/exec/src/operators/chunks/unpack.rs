@@ -78,7 +78,7 @@ pub(super) async fn unpack(
         return Err(crate::kv::replaced(&table.name));
     }
 
-    exec.store.put(keyspace, key.clone(), None, None).await?;
+    exec.store.write(keyspace, key.clone(), None).await?;
     for row in batch.select(table, 0..table.columns.len())? {
         write::insert_version(table, &row, RowVersion::NONE, exec).await?;
     }

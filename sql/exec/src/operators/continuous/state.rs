@@ -68,7 +68,7 @@ fn records(log: &KeyspaceName, start: Bytes, limit: usize) -> Range {
 /// Adds a record under a random key. So writers share no key, and cannot keep a scan of the log from ending.
 pub(super) async fn append(log: &KeyspaceName, ranges: &Ranges, exec: &mut Exec<'_>) -> Result<()> {
     let key = [RECORD_PREFIX, &exec.database.random().to_be_bytes(), &exec.environment.row_id()].concat();
-    exec.store.put(log, key.into(), Some(encode(ranges)?), None).await
+    exec.store.write(log, key.into(), Some(encode(ranges)?)).await
 }
 
 /// Whether a log may have records to merge.
@@ -173,7 +173,7 @@ impl LockedState {
     pub fn save(self, store: &mut SqlTransaction) -> BoxFuture<'_, Result<()>> {
         Box::pin(async move {
             if self.state != self.stored {
-                store.put(&self.log, STATE_KEY.clone(), Some(encode(&self.state)?), None).await?;
+                store.write(&self.log, STATE_KEY.clone(), Some(encode(&self.state)?)).await?;
             }
             store.flush().await
         })
@@ -208,7 +208,7 @@ impl LockedState {
             let mut changed = Vec::new();
             for (key, value) in page.entries {
                 changed.extend(decode::<Ranges>(value)?.iter());
-                store.put(&self.log, key, None, None).await?;
+                store.write(&self.log, key, None).await?;
             }
             self.invalidate(changed);
             Ok(page.next)

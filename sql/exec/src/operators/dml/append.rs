@@ -148,7 +148,7 @@ pub(super) async fn append(
             Box::pin(change_log::insert(table, row, exec)).await?;
         }
         if let Some(Mutation { keyspace, key, value, .. }) = last {
-            exec.store.put(&keyspace, key, value, None).await?;
+            exec.store.write(&keyspace, key, value).await?;
         }
     }
     exec.store.flush().await

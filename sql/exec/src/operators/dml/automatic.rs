@@ -39,7 +39,7 @@ async fn charge(work: TransactionSize, exec: &mut Exec<'_>) -> Result<bool> {
 async fn abandon(index: &Index, exec: &mut Exec<'_>) -> Result<()> {
     if exec.store.automatic.abandoned.insert(index.keyspace.clone()) {
         let marker = markers::of_transaction(exec.database.random());
-        exec.store.put(&index.keyspace, marker, Some(Default::default()), None).await?;
+        exec.store.write(&index.keyspace, marker, Some(Default::default())).await?;
     }
     Ok(())
 }

@@ -129,7 +129,7 @@ async fn insert_row(
     exec.defaults_left = 0;
     if let Some(conflicts) = conflicts {
         boxed(|| upsert(part, conflicts, row, exec)).await?;
-    } else if exec.condition_holds(part.filter, &row).await? {
+    } else if part.filter.is_none() || exec.condition_holds(part.filter, &row).await? {
         let row = part.writer.insert(row, exec).await?;
         part.output(row, XMAX_INSERTED, exec).await?;
     }

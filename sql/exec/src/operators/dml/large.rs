@@ -120,7 +120,7 @@ pub(super) async fn write_values(
     exec: &mut Exec<'_>,
 ) -> Result<()> {
     for (key, value) in writes {
-        exec.store.put(&table.rows.keyspace, key, value, None).await?;
+        exec.store.write(&table.rows.keyspace, key, value).await?;
     }
     Ok(())
 }

@@ -11,7 +11,6 @@ use crate::operators::{Exec, NO_OUTER, Outer, place_of, table_access};
 use bytes::Bytes;
 use std::slice::from_ref;
 use std::time::Duration;
-use trandb_sql_catalog::encoding::KeyBuilder;
 use trandb_sql_catalog::row_patch::RowPatch;
 use trandb_sql_catalog::store::{Lock, LockMode, LockRequest, LockResult, ReadMode};
 use trandb_sql_catalog::stored::StoredRow;
@@ -69,29 +68,30 @@ pub(super) struct KeyedRow {
     pub(super) patched: Option<Bytes>,
 }
 
-/// Decodes the latest version of a row, and returns it if it passes the scan's filter.
-async fn filtered(
+/// Decodes the latest version of a row, and puts it into `found` if it passes the scan's filter.
+async fn filter_into(
     (scan, patch): (&Scan, Option<&RowPatch>),
-    key: Bytes,
-    value: Option<Bytes>,
+    (key, value): (Bytes, Option<Bytes>),
+    found: &mut Option<KeyedRow>,
     exec: &mut Exec<'_>,
-) -> Result<Option<KeyedRow>> {
-    let mut keyed = match (value, patch) {
+) -> Result<()> {
+    let KeyedRow { row, .. } = match (value, patch) {
         (Some(stored), Some(patch)) if RowPatch::applies_to(&stored) => {
-            KeyedRow { row: patch.read(key, &stored)?, patched: Some(stored) }
+            found.insert(KeyedRow { row: patch.read(key, &stored)?, patched: Some(stored) })
         }
         (value, _) => match read_locked(&scan.table, key, value, |column| scan.loads(column), exec).await? {
-            Some(row) => KeyedRow { row, patched: None },
-            None => return Ok(None),
+            Some(row) => found.insert(KeyedRow { row, patched: None }),
+            None => return Ok(()),
         },
     };
-    let Some(filter) = scan.filter.as_ref().filter(|_| !scan.facts().is_filter_implied) else {
-        return Ok(Some(keyed));
-    };
-    keyed.row.values.push(keyed.row.version.into());
-    let passes = exec.of_row(filter, &keyed.row.values).await?.is_true();
-    keyed.row.values.pop();
-    Ok(passes.then_some(keyed))
+    if let Some(filter) = scan.filter.as_ref().filter(|_| !scan.facts().is_filter_implied) {
+        row.values.push(row.version.into());
+        match exec.of_row(filter, &row.values).await?.is_true() {
+            true => drop(row.values.pop()),
+            false => *found = None,
+        }
+    }
+    Ok(())
 }
 
 /// The result of a lock request for a row whose latest version fails the scan's filter. None if it passes.
@@ -103,9 +103,9 @@ async fn unless_passing(
     let reads_one_key = std::mem::replace(&mut exec.store.views.current.reads_one_key, true);
     let value = exec.store.get(&scan.table.rows.keyspace, key, ReadMode::Snapshot).await;
     exec.store.views.current.reads_one_key = reads_one_key;
-    let value = value?;
-    let passes = filtered(read, key.clone(), value.clone(), exec).await?.is_some();
-    Ok((!passes).then_some(LockResult::Latest { value, is_locked: false }))
+    let (value, mut found) = (value?, None);
+    filter_into(read, (key.clone(), value.clone()), &mut found, exec).await?;
+    Ok(found.is_none().then_some(LockResult::Latest { value, is_locked: false }))
 }
 
 /// The latest version of a row for which the statement has waited, unless another row has taken its key. A filter on the key needs no recheck.
@@ -133,74 +133,74 @@ async fn after_wait(
 
 /// Locks the rows that a statement names by their primary keys.
 ///
-/// At `READ COMMITTED`, one that reads a single free row and nothing else needs no snapshot. Then this returns the result of its scan, with
-/// the stored row. Otherwise the statement still has to run its plan.
+/// At `READ COMMITTED`, one that reads a single free row and nothing else needs no snapshot. Then this returns true, and puts the result
+/// of its scan into `found`. Otherwise the statement still has to run its plan.
 pub(super) async fn lock_by_key(
     read @ (scan, _): (&Scan, Option<&RowPatch>),
-    mode: LockMode,
-    is_only_read: bool,
+    (mode, is_only_read): (LockMode, bool),
+    found: &mut Option<KeyedRow>,
     exec: &mut Exec<'_>,
-) -> Result<Option<Option<KeyedRow>>> {
-    let began = exec.measuring_time();
-    let tries_latest = !exec.store.has_single_snapshot() && scan.facts().reads_one_key && is_only_read;
+) -> Result<bool> {
+    let (began, facts) = (exec.measuring_time(), scan.facts());
+    let tries_latest = facts.reads_one_key && is_only_read && !exec.store.has_single_snapshot();
     let keyspace = &scan.table.rows.keyspace;
-    let mut key = KeyBuilder::default();
-    let has_key = tries_latest
-        && scan.facts().finds_one_entry
-        && (scan.facts().tests_only_key || is_by_primary_key(scan))
-        && build_key((&scan.access, &scan.facts().parts), &[], &NO_OUTER, &mut key, exec)?;
-    let key = has_key.then(|| key.finish());
-    let is_filtered_here =
-        |key: &Bytes| scan.facts().tests_only_key || !exec.database.is_remote(keyspace, from_ref(key));
-    let (key, locked) = if let Some(key) = key.filter(is_filtered_here) {
-        exec.check()?;
-        let failing = match scan.facts().tests_only_key {
-            true => None,
-            false => Box::pin(unless_passing(read, &key, exec)).await?,
-        };
-        let (keys, wait) = (from_ref(&key), Duration::MAX);
-        let locked = match failing {
-            Some(latest) => latest,
-            None if let Some(value) = exec.store.lock_latest_local(keyspace, &key, mode) => {
+    let mut built = std::mem::take(&mut exec.store.spare_key);
+    let is_locked_here = tries_latest
+        && facts.finds_one_entry
+        && (facts.tests_only_key || is_by_primary_key(scan))
+        && build_key((&scan.access, &facts.parts), &[], &NO_OUTER, &mut built, exec)?;
+    let mut key = if is_locked_here { Bytes::copy_from_slice(built.as_bytes()) } else { Bytes::new() };
+    exec.store.spare_key = built;
+
+    let locked =
+        if is_locked_here && (facts.tests_only_key || !exec.database.is_remote(keyspace, from_ref(&key))) {
+            exec.check()?;
+            if !facts.tests_only_key
+                && let Some(latest) = Box::pin(unless_passing(read, &key, exec)).await?
+            {
+                latest
+            } else if let Some(value) = exec.store.lock_latest_local(keyspace, &key, mode) {
                 LockResult::Latest { value, is_locked: true }
-            }
-            None => {
+            } else {
+                let (keys, wait) = (from_ref(&key), Duration::MAX);
                 let ahead = LockRequest::Rows { keyspace, keys, mode, filter: None, wait, tries_latest };
                 match (exec.store.lock_ahead(ahead).await?, read) {
-                    (LockResult::Done, (scan, Some(patch))) if scan.facts().tests_only_key => {
+                    (LockResult::Done, (scan, Some(patch))) if facts.tests_only_key => {
                         Box::pin(after_wait((scan, patch), &key, mode, exec)).await?
                     }
                     (locked, _) => locked,
                 }
             }
+        } else if exec.database.is_distributed() && is_by_primary_key(scan) {
+            let lock_options = (mode, LockWait::Wait);
+            let (mut keys, locked) =
+                Box::pin(lock_remote_rows(scan, lock_options, tries_latest, &NO_OUTER, exec)).await?;
+            let Some(last) = keys.pop() else { return Ok(false) };
+            key = last;
+            locked
+        } else {
+            return Ok(false);
         };
-        (Some(key), locked)
-    } else if exec.database.is_distributed() && is_by_primary_key(scan) {
-        let lock_options = (mode, LockWait::Wait);
-        let (mut keys, locked) =
-            Box::pin(lock_remote_rows(scan, lock_options, tries_latest, &NO_OUTER, exec)).await?;
-        (keys.pop(), locked)
-    } else {
-        return Ok(None);
-    };
-    let (Some(key), LockResult::Latest { value, is_locked }) = (key, locked) else { return Ok(None) };
+    let LockResult::Latest { value, is_locked } = locked else { return Ok(false) };
 
     exec.count_scans(&scan.table, &scan.access, 1);
     let exists = value.is_some();
-    let result = filtered(read, key, value, exec).await?;
-    if result.is_some() && !is_locked {
+    filter_into(read, (key, value), found, exec).await?;
+    if !is_locked && found.take().is_some() {
         // The leader could not evaluate the filter.
-        return Ok(None);
+        return Ok(false);
     }
-    if let Some((began, ended)) = began.zip(exec.measuring_time()) {
+    if let Some(began) = began
+        && let Some(ended) = exec.measuring_time()
+    {
         exec.note(place_of(scan), |node| {
             node.runs += 1;
-            node.rows += u64::from(result.is_some());
-            node.left_out += u64::from(exists && result.is_none());
+            node.rows += u64::from(found.is_some());
+            node.left_out += u64::from(exists && found.is_none());
             node.time += ended - began;
         });
     }
-    Ok(Some(result))
+    Ok(true)
 }
 
 /// The row of `SELECT … FOR UPDATE` by primary key, if it exists. None if the statement has to run its plan.
@@ -217,10 +217,10 @@ pub(in crate::operators) async fn lock_result_row(
         && scan.has_version
         && scan.facts().reads_one_key
         && is_by_primary_key(scan);
-    if !applies {
+    let mut found = None;
+    if !applies || !lock_by_key((scan, None), (locked.mode, true), &mut found, exec).await? {
         return Ok(None);
     }
-    let Some(found) = lock_by_key((scan, None), locked.mode, true, exec).await? else { return Ok(None) };
     let Some(KeyedRow { mut row, .. }) = found else { return Ok(Some(None)) };
     if row.version.xmin() != own_version(exec).xmin() {
         exec.store.0.transaction_locks().note_unchanged_row(&scan.table.rows.keyspace, &row.key);

@@ -2,10 +2,10 @@
 
 use super::references::Reference;
 use super::write;
+use crate::lazy::LazyMap;
 use crate::operators::Exec;
 use bytes::Bytes;
 use std::borrow::Cow;
-use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock, PoisonError};
 use trandb_sql_catalog::definitions::publications::Operation;
 use trandb_sql_catalog::definitions::{Catalog, ObjectId, Partitions, Table};
@@ -51,6 +51,7 @@ impl Layout {
     }
 
     /// Returns a row as a scan of the target does, without its version.
+    #[inline]
     pub(super) fn in_target<'r>(&self, row: impl Into<Cow<'r, [Value]>>) -> Cow<'r, [Value]> {
         let row = row.into();
         let Some(places) = &self.places else { return row };
@@ -64,6 +65,7 @@ impl Layout {
     }
 
     /// Sets a column of the target in a row of the table.
+    #[inline]
     pub(super) fn set(&self, row: &mut Row, place: usize, value: Value) {
         if let Some(place) = self.place(place) {
             row[place].set(value);
@@ -131,8 +133,8 @@ type Level = (Vec<Expr>, Arc<Partitions>);
 pub(super) struct Members {
     pub(super) root: Arc<Member>,
     pub(super) kind: TargetKind,
-    descendants: BTreeMap<ObjectId, Arc<Member>>,
-    levels: BTreeMap<ObjectId, Level>,
+    descendants: LazyMap<ObjectId, Arc<Member>>,
+    levels: LazyMap<ObjectId, Level>,
 }
 
 impl Members {
@@ -147,7 +149,7 @@ impl Members {
     }
 
     fn with_root(root: Arc<Member>, kind: TargetKind) -> Self {
-        Self { root, kind, descendants: BTreeMap::new(), levels: BTreeMap::new() }
+        Self { root, kind, descendants: LazyMap::default(), levels: LazyMap::default() }
     }
 
     /// The executions of a change with one catalog share its root, and so find the foreign keys to it once.

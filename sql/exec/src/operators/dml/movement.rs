@@ -100,7 +100,7 @@ pub(super) async fn record(
         record.extend(origin(row.version.identity(&row.key), &row.key));
         record.extend_from_slice(new_key.map_or(&[][..], |key| &key[..]));
     }
-    exec.store.put(&CATALOG.into(), key, Some(record.into()), None).await
+    exec.store.write(&CATALOG.into(), key, Some(record.into())).await
 }
 
 fn origin(identity: u32, key: &[u8]) -> [u8; ORIGIN_BYTES] {

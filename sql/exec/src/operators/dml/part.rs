@@ -8,9 +8,9 @@ use super::write::own_version;
 use super::writer::{Locked, Writer};
 use crate::operators::queue::{Queue, Queued, pop_record};
 use crate::operators::spill::RowCollector;
-use crate::operators::{BATCH, Exec};
-use futures_util::future::BoxFuture;
-use trandb_api::boxed;
+use crate::operators::{BATCH, Exec, NO_OUTER};
+use futures_util::future::{BoxFuture, Either};
+use trandb_api::{Immediate, boxed};
 use trandb_sql_catalog::store::LockMode;
 use trandb_sql_expr::plan::{Assignments, Change, Expr, Plan, TargetKind};
 use trandb_sql_types::error::{Result, SqlError};
@@ -59,6 +59,7 @@ pub(super) struct Part<'a> {
 }
 
 impl<'a> Part<'a> {
+    #[inline(always)]
     pub(super) fn new(change: &'a Change, filter: Option<&'a Expr>, exec: &Exec<'_>) -> Self {
         Self {
             change,
@@ -73,26 +74,31 @@ impl<'a> Part<'a> {
     /// See [`lock_by_key`].
     async fn lock_named_row(
         &mut self,
-        plan: &Plan,
-        mode: LockMode,
+        (plan, mode): (&Plan, LockMode),
+        old: &mut Option<Locked>,
         exec: &mut Exec<'_>,
-    ) -> Result<Option<Option<Locked>>> {
+    ) -> Result<bool> {
         let (Plan::Scan(scan), TargetKind::Table, true) = (plan, self.change.target, self.is_whole_statement)
         else {
-            return Ok(None);
+            return Ok(false);
         };
         let (change, rewrites) = (self.change, exec.nested_rewrites());
         let is_only_read = !change.facts().needs_database;
         let may_patch =
             is_only_read && scan.facts().reads_one_key && !change_log::is_logged(&change.table, exec);
-        let patch = may_patch.then(|| change.patch()).flatten();
-        Ok(match lock_by_key((scan, patch), mode, is_only_read, exec).await? {
-            Some(Some(KeyedRow { row, patched })) if !is_touched(&change.table, &row, exec).await? => {
-                self.writer.patched = patch.zip(patched);
-                Some(Some(Locked { member: self.writer.members.root.clone(), row, rewrites }))
-            }
-            other => other.map(|_| None),
-        })
+        let (patch, mut found) = (may_patch.then(|| change.patch()).flatten(), None);
+        let is_done = lock_by_key((scan, patch), (mode, is_only_read), &mut found, exec).await?;
+        if exec.pending().touched.is_some()
+            && let Some(keyed) = &found
+            && is_touched(&change.table, &keyed.row, exec).await?
+        {
+            return Ok(is_done);
+        }
+        if let Some(KeyedRow { row, patched }) = found {
+            self.writer.patched = patch.zip(patched);
+            *old = Some(Locked { member: self.writer.members.root.clone(), row, rewrites });
+        }
+        Ok(is_done)
     }
 
     pub(super) async fn delete_all(
@@ -101,24 +107,21 @@ impl<'a> Part<'a> {
         condition: Option<&Expr>,
         exec: &mut Exec<'_>,
     ) -> Result<()> {
-        match self.lock_named_row(found, LockMode::Exclusive, exec).await? {
-            Some(Some(old)) => {
-                let returned = self.change.returning.as_ref().map(|_| &old.row.values[..]);
-                let found = returned.map(|values| [values, &[old.row.version.into()]].concat());
-                self.delete(old, found.unwrap_or_default(), exec).await
-            }
-            Some(None) => Ok(()),
-            None => {
-                boxed(|| async move {
-                    let mut rows = ToChange::find(found, LockMode::Exclusive, self, exec).await?;
-                    while let Some((found, old)) = rows.next(condition, self, exec).await? {
-                        self.delete(old, found, exec).await?;
-                    }
-                    Ok(())
-                })
-                .await
-            }
+        let mut old = None;
+        if !self.lock_named_row((found, LockMode::Exclusive), &mut old, exec).await? {
+            return boxed(|| async move {
+                let mut rows = ToChange::find(found, LockMode::Exclusive, self, exec).await?;
+                while let Some((found, old)) = rows.next(condition, self, exec).await? {
+                    self.delete(old, found, exec).await?;
+                }
+                Ok(())
+            })
+            .await;
         }
+        let Some(old) = old else { return Ok(()) };
+        let returned = self.change.returning.as_ref().map(|_| &old.row.values[..]);
+        let found = returned.map(|values| [values, &[old.row.version.into()]].concat());
+        self.delete(old, found.unwrap_or_default(), exec).await
     }
 
     pub(super) async fn update_all(
@@ -128,19 +131,18 @@ impl<'a> Part<'a> {
         assignments: &Assignments,
         exec: &mut Exec<'_>,
     ) -> Result<()> {
-        match self.lock_named_row(found, LockMode::Update, exec).await? {
-            Some(Some(mut old)) => {
-                // With its version, it is the row that the scan would return.
-                old.row.values.push(old.row.version.into());
-                let mut row = assigned(assignments, &old, &old.row.values, exec).await?;
-                row.pop();
-                old.row.values.pop();
-                let row = self.writer.update(&mut old, row, exec).await?;
-                self.output(row, &[], exec).await
-            }
-            Some(None) => Ok(()),
-            None => boxed(|| self.update_found(found, condition, assignments, exec)).await,
+        let mut old = None;
+        if !self.lock_named_row((found, LockMode::Update), &mut old, exec).await? {
+            return boxed(|| self.update_found(found, condition, assignments, exec)).await;
         }
+        let Some(old) = &mut old else { return Ok(()) };
+        // With its version, it is the row that the scan would return.
+        old.row.values.push(old.row.version.into());
+        let mut row = assigned(assignments, old, &old.row.values, exec).await?;
+        row.pop();
+        old.row.values.pop();
+        let row = self.writer.update(old, row, exec).await?;
+        self.output(row, &[], exec).await
     }
 
     async fn update_found(
@@ -228,35 +230,39 @@ impl<'a> Part<'a> {
     }
 
     pub(super) async fn delete(&mut self, mut old: Locked, found: Row, exec: &mut Exec<'_>) -> Result<()> {
-        if self.writer.delete(&mut old, exec).await? { self.count(&found, exec).await } else { Ok(()) }
+        if self.writer.delete(&mut old, exec).await? { self.count(found, exec).await } else { Ok(()) }
     }
 
     /// Counts a new row, unless it was skipped. `RETURNING` sees it followed by its version and `rest`.
-    pub(super) async fn output(
-        &mut self,
+    #[inline(always)]
+    pub(super) fn output<'f>(
+        &'f mut self,
         row: Option<Row>,
         rest: &[Value],
-        exec: &mut Exec<'_>,
-    ) -> Result<()> {
-        let Some(mut row) = row else { return Ok(()) };
+        exec: &'f mut Exec<'_>,
+    ) -> impl Future<Output = Result<()>> {
+        let Some(mut row) = row else { return Either::Left(Immediate::ready(Ok(()))) };
         if self.change.returning.is_some() {
             row.extend((self.change.target != TargetKind::View).then(|| own_version(exec).into()));
             row.extend_from_slice(rest);
         }
-        self.count(&row, exec).await
+        self.count(row, exec)
     }
 
-    async fn count(&mut self, row: &[Value], exec: &mut Exec<'_>) -> Result<()> {
+    #[inline]
+    fn count<'f>(
+        &'f mut self,
+        row: Row,
+        exec: &'f mut Exec<'_>,
+    ) -> Either<Immediate<'f, Result<()>>, impl Future<Output = Result<()>>> {
         self.changed.count += 1;
-        if let Some(returning) = &self.change.returning {
-            let mut values = Vec::with_capacity(returning.len());
-            for expr in returning {
-                values.push(exec.of_row(expr, row).await?);
-            }
+        let Some(returning) = &self.change.returning else { return Either::Left(exec.bound_queues()) };
+        Either::Right(async move {
+            let values = exec.compute_all(returning, &row, &NO_OUTER).await?;
             let bytes = values.bytes();
             self.changed.rows.add(std::iter::once(values), bytes, exec).await?;
-        }
-        exec.bound_queues().await
+            exec.bound_queues().await
+        })
     }
 }
 

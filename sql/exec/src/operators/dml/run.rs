@@ -95,12 +95,11 @@ async fn run_rows(part: &mut Part<'_>, exec: &mut Exec<'_>) -> Result<()> {
             part.writer.members.root.require_replica_identity(operation, &exec.environment.catalog)?;
         }
     }
-    let events: Vec<_> = match change.table.triggers.is_empty() {
-        true => Vec::new(),
-        false => EVENTS.into_iter().filter(|event| change.performs(*event)).collect(),
-    };
-    for event in &events {
-        Box::pin(part.writer.firing.before_statement(&part.writer.members.root, *event, exec)).await?;
+    let events = if change.table.triggers.is_empty() { &[][..] } else { &EVENTS };
+    for event in events {
+        if change.performs(*event) {
+            Box::pin(part.writer.firing.before_statement(&part.writer.members.root, *event, exec)).await?;
+        }
     }
     match &change.kind {
         ChangeKind::Insert { source, places, defaults, conflict } => {
@@ -115,7 +114,9 @@ async fn run_rows(part: &mut Part<'_>, exec: &mut Exec<'_>) -> Result<()> {
         ChangeKind::Delete { found, condition } => part.delete_all(found, condition.as_ref(), exec).await?,
     }
     for event in events.iter().rev() {
-        Box::pin(part.writer.firing.after_statement(&part.writer.members.root, *event, exec)).await?;
+        if change.performs(*event) {
+            Box::pin(part.writer.firing.after_statement(&part.writer.members.root, *event, exec)).await?;
+        }
     }
     if change.facts().has_late_ctes {
         run_late_ctes(change.source(), exec).await?;

@@ -5,11 +5,11 @@ use super::triggers::TriggerQueue;
 use super::unique::NewValues;
 use super::{actions, exclusion, references, triggers, unique};
 use crate::kv::Scratch;
+use crate::lazy::LazySet;
 use crate::operators::key_set::{KeySet, row_key_in};
 use crate::operators::queue::Queue;
 use crate::operators::{ACCESS_METHODS, Exec, NO_OUTER, WRITE_OBSERVERS};
 use std::any::Any;
-use std::collections::BTreeSet;
 use std::fmt;
 use trandb_api::{Immediate, boxed};
 use trandb_sql_catalog::deferred::TableSet;
@@ -31,7 +31,7 @@ pub struct Written {
     /// The rows that it has written, if it may find the same row twice. Only the first match changes it.
     pub(super) touched: Option<Box<KeySet>>,
     /// The forwarding records that it has written, by table and slot.
-    pub(super) moved_from: BTreeSet<(ObjectId, u32)>,
+    pub(super) moved_from: LazySet<(ObjectId, u32)>,
     /// The number of rows that it has updated or deleted.
     rewrites: u64,
     /// The tables that it has written to.
@@ -109,6 +109,7 @@ impl Written {
 }
 
 impl Exec<'_> {
+    #[inline]
     pub(in crate::operators) fn pending(&mut self) -> &mut Written {
         self.written.get_or_insert_default()
     }
@@ -128,17 +129,18 @@ impl Exec<'_> {
     }
 
     /// Keeps the queues within their memory. It is called after each row.
-    pub(super) async fn bound_queues(&mut self) -> Result<()> {
-        if self.pending().growth <= self.batch_bytes_max() / 4 {
-            return Ok(());
+    #[inline]
+    pub(super) fn bound_queues(&mut self) -> Immediate<'_, Result<()>> {
+        let growth = self.pending().growth;
+        if growth == 0 || growth <= self.batch_bytes_max() / 4 {
+            return Immediate::ready(Ok(()));
         }
-        Box::pin(async {
+        Immediate::waiting(|| async move {
             let mut written = self.written.take().unwrap_or_default();
             let result = written.settle(self).await;
             self.written = Some(written);
             result
         })
-        .await
     }
 
     /// Whether the statement has changed the row with this key. False unless it keeps track of that.
@@ -153,17 +155,20 @@ impl Exec<'_> {
         Ok(touched.may_be_on_disk(&key) && Box::pin(touched.is_on_disk(&key)).await?)
     }
 
+    #[inline]
     pub(super) fn count_rewrite(&mut self) {
         self.pending().rewrites += 1;
         self.environment.deferred.count_rewrite();
     }
 
     /// A number that changes whenever a nested statement updates or deletes a row.
+    #[inline]
     pub(super) fn nested_rewrites(&mut self) -> u64 {
         self.environment.deferred.rewrites().wrapping_sub(self.pending().rewrites)
     }
 }
 
+#[inline]
 pub(super) fn begin(has_overlap: bool, exec: &mut Exec<'_>) {
     exec.written = Some(Written { touched: has_overlap.then(Box::default), ..Written::default() });
     if has_overlap {
@@ -192,9 +197,8 @@ pub(super) async fn finish<T>(done: Result<T>, exec: &mut Exec<'_>) -> Result<T>
             work.await?;
         }
     }
-    if let Some(written) = exec.written.take() {
-        exec.environment.deferred.count_writer(written.tables);
-    }
+    exec.environment.deferred.count_writer(std::mem::take(&mut exec.pending().tables));
+    exec.written = None;
     exec.store.flush_statement().await?;
     Ok(done)
 }

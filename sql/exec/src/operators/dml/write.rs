@@ -24,6 +24,7 @@ use trandb_sql_types::value::{Row, Value, to_text};
 pub(super) type Patched<'a> = (&'a RowPatch, Bytes);
 
 /// Whether an update is known to change no column of an index or a foreign key.
+#[inline]
 pub(super) fn keeps_keys(patched: Option<&Patched<'_>>) -> bool {
     patched.is_some_and(|(patch, _)| patch.keeps_keys)
 }
@@ -185,7 +186,7 @@ async fn insert_entries(
             continue;
         }
         let (is_new, error) = (entry.is_unique(), || duplicate_key_error(table, Some(place), row));
-        exec.store.put(&index.keyspace, entry.key, Some(entry.value), is_new.then_some(&error)).await?;
+        exec.store.put(&index.keyspace, &entry.key, Some(entry.value), is_new.then_some(&error)).await?;
     }
     Ok(())
 }
@@ -209,12 +210,13 @@ async fn delete_entries(index: &Index, entries: Vec<Entry>, exec: &mut Exec<'_>)
         {
             continue;
         }
-        exec.store.put(&index.keyspace, entry.key, None, None).await?;
+        exec.store.write(&index.keyspace, entry.key, None).await?;
     }
     Ok(())
 }
 
 /// The version of the rows that the transaction inserts.
+#[inline]
 pub(super) fn own_version(exec: &Exec<'_>) -> RowVersion {
     RowVersion::inserted_by(transaction_id(exec.environment))
 }
@@ -241,13 +243,12 @@ pub(in crate::operators) async fn insert_version(
 ) -> Result<()> {
     let (key, value) = (row_key(table, row), versioned_value(table, row, &[], version)?);
     let Encoded { row: value, writes } = split(table, &key, value, &|| Some(large::salt(table, &key, exec)))?;
-    large::write_values(table, writes, exec).await?;
+    if !writes.is_empty() {
+        large::write_values(table, writes, exec).await?;
+    }
     // A generated row ID is always unique.
     let (is_new, error) = (table.has_primary_key(), || duplicate_key_error(table, None, row));
-    if table.indexes.is_empty() {
-        return exec.store.put(&table.rows.keyspace, key, Some(value), is_new.then_some(&error)).await;
-    }
-    exec.store.put(&table.rows.keyspace, key.clone(), Some(value), is_new.then_some(&error)).await?;
+    exec.store.put(&table.rows.keyspace, &key, Some(value), is_new.then_some(&error)).await?;
     for (place, index) in table.indexes.iter().enumerate() {
         insert_entries(table, place, row, entries(table, index, row, &key), exec).await?;
     }
@@ -285,28 +286,28 @@ pub(super) async fn update(
     exec: &mut Exec<'_>,
 ) -> Result<()> {
     let is_kept = |index: &Index| are_identical(table, index.needs(), &before.values, row);
-    let key =
-        if patched.is_some() || is_kept(&table.rows) { before.key.clone() } else { row_key(table, row) };
+    let new_key = (patched.is_none() && !is_kept(&table.rows)).then(|| row_key(table, row));
+    let key = new_key.as_ref().unwrap_or(&before.key);
     let version = before.version.updated_by(own_version(exec), &before.key);
-    let salt = || Some(large::salt(table, &key, exec));
+    let salt = || Some(large::salt(table, key, exec));
     let Encoded { row: value, mut writes } = match patched {
-        Some((patch, stored)) => split(table, &key, patch.apply(stored, row, version)?, &salt)?,
+        Some((patch, stored)) => split(table, key, patch.apply(stored, row, version)?, &salt)?,
         None => encode_update(table, before, (&key[..], row, version), &salt)?,
     };
     if !writes.is_empty() || !before.large.is_empty() {
         writes.append(&mut large::planted_deletions(before));
         large::write_values(table, writes, exec).await?;
     }
-    let is_moved = key != before.key;
+    let is_moved = new_key.as_ref().is_some_and(|key| *key != before.key);
     if is_moved {
-        Box::pin(movement::record(table, before, Some(&key), exec)).await?;
-        exec.store.put(&table.rows.keyspace, before.key.clone(), None, None).await?;
+        Box::pin(movement::record(table, before, Some(key), exec)).await?;
+        exec.store.write(&table.rows.keyspace, before.key.clone(), None).await?;
     }
     let error = || duplicate_key_error(table, None, row);
-    if table.indexes.is_empty() || keeps_keys(patched) {
-        return exec.store.put(&table.rows.keyspace, key, Some(value), is_moved.then_some(&error)).await;
+    exec.store.put(&table.rows.keyspace, key, Some(value), is_moved.then_some(&error)).await?;
+    if keeps_keys(patched) {
+        return Ok(());
     }
-    exec.store.put(&table.rows.keyspace, key.clone(), Some(value), is_moved.then_some(&error)).await?;
     for (place, index) in table.indexes.iter().enumerate() {
         if !is_moved && is_kept(index) {
             continue;
@@ -317,7 +318,7 @@ pub(super) async fn update(
             continue;
         }
         let mut old = entries(table, index, &before.values, &before.key);
-        let mut new = entries(table, index, row, &key);
+        let mut new = entries(table, index, row, key);
         remove_common(&mut old, &mut new);
         delete_entries(index, old, exec).await?;
         if !new.is_empty() {
@@ -336,7 +337,7 @@ pub(in crate::operators) async fn delete(
     before: &StoredRow,
     exec: &mut Exec<'_>,
 ) -> Result<()> {
-    exec.store.put(&table.rows.keyspace, before.key.clone(), None, None).await?;
+    exec.store.write(&table.rows.keyspace, before.key.clone(), None).await?;
     large::write_values(table, large::deletions(before), exec).await?;
     for index in &table.indexes {
         unindex_row(table, index, before, exec).await?;

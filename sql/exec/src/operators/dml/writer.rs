@@ -8,6 +8,7 @@ use crate::operators::key_set::row_key_in;
 use crate::operators::{Exec, WRITE_OBSERVERS, table_access};
 use crate::row_ids::place_beside_writes;
 use std::sync::Arc;
+use trandb_api::Immediate;
 use trandb_sql_catalog::counters::Event;
 use trandb_sql_catalog::definitions::publications::Operation;
 use trandb_sql_catalog::definitions::{Catalog, Table, TriggerEvent};
@@ -63,19 +64,22 @@ impl<'a> Writer<'a> {
     }
 
     /// Evaluates the policies or check options of one kind on a new row of one of the target's tables.
-    async fn check_new(
-        &self,
+    #[inline]
+    fn check_new<'f>(
+        &'f self,
         kind: CheckedRow,
-        member: &Member,
-        row: &[Value],
-        exec: &mut Exec<'_>,
-    ) -> Result<()> {
+        member: &'f Member,
+        row: &'f [Value],
+        exec: &'f mut Exec<'_>,
+    ) -> Immediate<'f, Result<()>> {
         if self.checks.iter().all(|check| check.row != kind) {
-            return Ok(());
+            return Immediate::ready(Ok(()));
         }
-        let mut row = member.layout.in_target(row).into_owned();
-        row.push(write::own_version(exec).into());
-        self.check(kind, &row, exec).await
+        Immediate::waiting(|| async move {
+            let mut row = member.layout.in_target(row).into_owned();
+            row.push(write::own_version(exec).into());
+            self.check(kind, &row, exec).await
+        })
     }
 
     pub(super) async fn insert(&mut self, row: Row, exec: &mut Exec<'_>) -> Result<Option<Row>> {
@@ -93,15 +97,19 @@ impl<'a> Writer<'a> {
         exec: &mut Exec<'_>,
     ) -> Result<Option<(Arc<Member>, Row)>> {
         let (member, mut row) = self.members.route(row, exec).await?;
-        if !self.firing.before_row(&member, None, Some(&mut row), exec).await? {
+        if !member.table().triggers.is_empty()
+            && !self.firing.before_row(&member, None, Some(&mut row), exec).await?
+        {
             return Ok(None);
         }
         let (table, rules) = (member.table(), &*member.rules);
         exec.sequences.row_ids.assign(table, &mut row, exec.environment);
         place_beside_writes(table, &mut row, &mut exec.store);
-        write::generate(rules, &mut row, exec).await?;
+        if !rules.generated.is_empty() {
+            write::generate(rules, &mut row, exec).await?;
+        }
         self.check_new(CheckedRow::New(command), &member, &row, exec).await?;
-        write::check(table, rules, &row, exec).await?;
+        write::check_patched(table, rules, (&row, None), exec).await?;
 
         let is_routed = !Arc::ptr_eq(&member, &self.members.root);
         if (!is_routed || !table.triggers.is_empty())
@@ -134,26 +142,36 @@ impl<'a> Writer<'a> {
         }
         exec.count_events(member.table(), Event::Insert, 1);
         note_new_row(member.table(), None, row, exec).await?;
+        if member.table().triggers.is_empty() {
+            return Ok(());
+        }
         self.firing.after_row(member, None, Some(row), exec).await
     }
 
     /// The last steps for a new row.
-    pub(super) async fn written(
-        &self,
-        member: &Member,
-        old: Option<&Locked>,
+    #[inline]
+    pub(super) fn written<'f>(
+        &'f self,
+        member: &'f Member,
+        old: Option<&'f Locked>,
         row: Row,
-        exec: &mut Exec<'_>,
-    ) -> Result<Row> {
-        self.check_new(CheckedRow::Written, member, &row, exec).await?;
-        let row = member.layout.in_target(row).into_owned();
-        triggers::capture(
-            self.members.root.table(),
-            old.map(|old| (&old.member.layout, &old.row.values[..])),
-            Some(&row),
-            exec,
-        );
-        Ok(row)
+        exec: &'f mut Exec<'_>,
+    ) -> Immediate<'f, Result<Row>> {
+        let finish = move |row: Row, exec: &mut Exec<'_>| {
+            let (target, row) = (self.members.root.table(), member.layout.in_target(row).into_owned());
+            if !target.triggers.is_empty() {
+                let old = old.map(|old| (&old.member.layout, &old.row.values[..]));
+                triggers::capture(target, old, Some(&row), exec);
+            }
+            row
+        };
+        if self.checks.iter().all(|check| check.row != CheckedRow::Written) {
+            return Immediate::ready(Ok(finish(row, exec)));
+        }
+        Immediate::waiting(|| async move {
+            self.check_new(CheckedRow::Written, member, &row, exec).await?;
+            Ok(finish(row, exec))
+        })
     }
 
     /// `row` has the columns of the old row's table.
@@ -174,14 +192,18 @@ impl<'a> Writer<'a> {
         mut row: Row,
         exec: &mut Exec<'_>,
     ) -> Result<Option<(Arc<Member>, Row)>> {
-        if !self.before_change(old, Some(&mut row), exec).await? {
+        if has_work_before_change(old, exec) && !self.before_change(old, Some(&mut row), exec).await? {
             return Ok(None);
         }
         let member = old.member.clone();
         let (table, rules) = (member.table(), &*member.rules);
         if !self.is_view() {
-            write::generate(rules, &mut row, exec).await?;
-            if !exec.condition_holds(rules.partition.as_ref(), &row).await? {
+            if !rules.generated.is_empty() {
+                write::generate(rules, &mut row, exec).await?;
+            }
+            if let Some(partition) = &rules.partition
+                && !exec.of_row(partition, &row).await?.is_true()
+            {
                 return Box::pin(self.move_row(old, row, exec)).await;
             }
             self.check_new(CheckedRow::New(TriggerEvent::Update), &member, &row, exec).await?;
@@ -196,7 +218,8 @@ impl<'a> Writer<'a> {
             exec.count_events(table, Event::Update, 1);
             exec.count_rewrite();
             if write::keeps_keys(self.patched.as_ref()) {
-                note_written(table, &row, exec);
+                // A table with write observers is not patched.
+                touch(table, &row, exec);
                 return Ok(Some((member, row)));
             }
             references::note_parent(&member, &old.row.values, Some((&member, &row)), exec);
@@ -258,7 +281,7 @@ impl<'a> Writer<'a> {
     }
 
     async fn remove(&self, old: &mut Locked, exec: &mut Exec<'_>) -> Result<bool> {
-        let goes_on = self.before_change(old, None, exec).await?;
+        let goes_on = !has_work_before_change(old, exec) || self.before_change(old, None, exec).await?;
         if goes_on && !self.is_view() {
             self.require_unchanged(old, "deleted", exec).await?;
             old.member.require_replica_identity(Operation::Delete, &exec.environment.catalog)?;
@@ -294,23 +317,39 @@ impl<'a> Writer<'a> {
     }
 
     /// Fails if a trigger or function has changed a row since it was locked. Writing it would lose that change.
-    async fn require_unchanged(&self, old: &mut Locked, action: &str, exec: &mut Exec<'_>) -> Result<()> {
+    #[inline]
+    fn require_unchanged<'f>(
+        &self,
+        old: &'f mut Locked,
+        action: &'f str,
+        exec: &'f mut Exec<'_>,
+    ) -> Immediate<'f, Result<()>> {
         let rewrites = exec.nested_rewrites();
         if std::mem::replace(&mut old.rewrites, rewrites) == rewrites || self.is_view() {
-            return Ok(());
+            return Immediate::ready(Ok(()));
         }
-        let (table, key) = (old.member.table(), &old.row.key);
-        let value = exec.lock(&table.rows.keyspace, key, Lock::Present(LockMode::Update)).await?;
-        let is_wanted = |column| large::is_loaded(table, &old.row.values, column);
-        if let Some(now) = Box::pin(large::read_locked(table, key.clone(), value, is_wanted, exec)).await?
-            && equal(&now.values, &old.row.values)
-        {
-            // The same values may be stored under other keys by now.
-            old.row.large = now.large;
-            return Ok(());
-        }
-        Err(already_modified(action))
+        Immediate::waiting(|| async move {
+            let (table, key) = (old.member.table(), &old.row.key);
+            let value = exec.lock(&table.rows.keyspace, key, Lock::Present(LockMode::Update)).await?;
+            let is_wanted = |column| large::is_loaded(table, &old.row.values, column);
+            if let Some(now) = large::read_locked(table, key.clone(), value, is_wanted, exec).await?
+                && equal(&now.values, &old.row.values)
+            {
+                // The same values may be stored under other keys by now.
+                old.row.large = now.large;
+                return Ok(());
+            }
+            Err(already_modified(action))
+        })
     }
+}
+
+/// Whether [`Writer::before_change`] has anything to do.
+#[inline]
+fn has_work_before_change(old: &Locked, exec: &mut Exec<'_>) -> bool {
+    !old.member.table().triggers.is_empty()
+        || !old.row.large.is_empty()
+        || old.rewrites != exec.nested_rewrites()
 }
 
 pub(super) fn already_modified(action: &str) -> SqlError {
@@ -321,6 +360,7 @@ pub(super) fn already_modified(action: &str) -> SqlError {
     )
 }
 
+#[inline]
 fn touch(table: &Table, row: &[Value], exec: &mut Exec<'_>) {
     let written = exec.pending();
     written.tables.insert(table.id);

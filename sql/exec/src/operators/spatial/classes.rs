@@ -24,7 +24,7 @@ fn probes(index: &Index, after: Class, count: usize) -> Vec<Range> {
 
 /// The classes, if the statement has found them already.
 pub(super) fn known(index: &Index, exec: &Exec<'_>) -> Option<Vec<Class>> {
-    exec.lookups.get(&place_of(index))?.size_classes.clone()
+    exec.caches.lookups.get(&place_of(index))?.size_classes.clone()
 }
 
 /// Finds the classes. The first request also reads the given ranges, so an index of points needs no further one.
@@ -48,7 +48,7 @@ pub(super) async fn discover(
         probed = exec.store.scan_all(probes(index, last, PROBES_PER_BATCH)).await?;
     }
     classes.dedup();
-    exec.lookups.entry(place_of(index)).or_default().size_classes = Some(classes.clone());
+    exec.caches.lookups.entry(place_of(index)).or_default().size_classes = Some(classes.clone());
     Ok((classes, pages))
 }
 

@@ -134,6 +134,7 @@ pub(crate) fn rely_on(session: &mut Session, objects: Arc<[ObjectId]>) {
     rely_on_with(session, objects, session.shared.database.authority());
 }
 
+#[inline]
 fn rely_on_with(session: &mut Session, objects: Arc<[ObjectId]>, users: Arc<Authority>) {
     let shares_catalog = session.nesting.shared_catalog.is_some();
     let Open { store, written_by, .. } = session.transaction();
@@ -271,7 +272,9 @@ impl Session {
     /// The node's catalog for a check of locks. It is the transaction's own copy while that is current.
     async fn lock_catalog_copy(&self) -> Result<Arc<Catalog>> {
         match &self.open {
-            Some(open) if !open.written_by.is_past() && self.shared.has_version(open.written_by.version) => {
+            Some(open)
+                if !open.written_by.is_past() && self.shared.lease_of(open.written_by.version).is_some() =>
+            {
                 Ok(open.written_by.clone())
             }
             _ => self.committed_catalog(false).await,

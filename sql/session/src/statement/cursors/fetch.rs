@@ -241,6 +241,6 @@ impl Session {
         }
         let (cursor, taken) = (self.cursors.find(name)?, count - rows.len() as u64);
         let (fields, names) = (cursor.fields.clone(), cursor.names.clone());
-        Ok(StatementResult::Rows { fields, rows, tag: format!("FETCH {count}"), names, taken })
+        Ok(StatementResult::Rows { fields: fields.into(), rows, tag: format!("FETCH {count}"), names, taken })
     }
 }

@@ -207,7 +207,7 @@ impl Session {
         }
         let rest = portal.result.as_mut().ok_or_else(|| cannot_run(name))?;
         if rest.cursor.is_none() {
-            rest.cursor = Some(self.add_hidden_cursor(fields.clone(), Vec::new(), None, None).await?);
+            rest.cursor = Some(self.add_hidden_cursor(fields.to_vec(), Vec::new(), None, None).await?);
         }
         rest.cursor.clone().ok_or_else(|| cannot_run(name))
     }
@@ -239,7 +239,7 @@ impl Session {
         if rest.is_empty() && query.is_none() {
             return Ok(None);
         }
-        let name = Box::pin(self.add_hidden_cursor(fields.clone(), rest, query, names.clone())).await?;
+        let name = Box::pin(self.add_hidden_cursor(fields.to_vec(), rest, query, names.clone())).await?;
 
         // The portal survives a rollback to a later savepoint, which a query that began after that savepoint cannot.
         if self.has_savepoint_after(portal) {
