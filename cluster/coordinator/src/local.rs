@@ -150,7 +150,7 @@ fn get_all(
     Some(())
 }
 
-/// Gives gets their timestamps, and visits their values if the transaction knows them all.
+/// Sets the timestamp of each get. If the transaction knows all of their values, visits these and returns true.
 fn visit_known(
     core: &Coordinator,
     gets: &mut [KeyOp],

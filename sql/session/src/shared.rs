@@ -20,7 +20,7 @@ use trandb_sql_types::error::{Result, SqlError};
 pub struct NodeState {
     /// The node's copy of the catalog.
     catalog: Mutex<CatalogCache>,
-    /// The validity of that copy. It is written under the copy's lock, and read without it.
+    /// The lease of the catalog's copy. It is written under the copy's lock, and read without it.
     pub(crate) lease: AtomicCell<CatalogLease>,
     /// The catalog's cached views for the databases other than the built-in one.
     pub(crate) databases: Mutex<BTreeMap<String, Arc<Catalog>>>,

@@ -356,7 +356,7 @@ fn take_cell<'a>(row: &mut &'a [u8]) -> Result<(u64, &'a [u8])> {
     Ok((marked, bytes))
 }
 
-/// The same without an error, and the rest of the row.
+/// Returns the first cell's mark and bytes, and the rest of the row. None if the row is damaged.
 #[inline]
 fn split_cell(row: &[u8]) -> Option<(u64, &[u8], &[u8])> {
     let (marked, length, rest) = match *row {

@@ -315,7 +315,7 @@ pub(crate) fn within(outer: &Outer, row: &[Value]) -> Outer {
 
 const ACCESS_METHODS: [&dyn dml::TableAccess; 2] = [&dml::RowTable, &chunks::ChunkedTable];
 
-/// They see every row of a table with a time dimension. Other tables may be patched, which bypasses them.
+/// Write observers see every row of a table with a time dimension. Other tables may be patched, which bypasses them.
 const WRITE_OBSERVERS: &[&dyn dml::WriteObserver] = &[&continuous::Invalidation];
 
 /// The access method of a table.

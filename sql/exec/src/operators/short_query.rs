@@ -48,11 +48,11 @@ pub struct ShortQuery<'p> {
     aggregate: Option<usize>,
     /// Decodes only the columns that the steps use. None if the scan has to filter its rows.
     reader: Option<&'p RowReader>,
-    /// Its scan finds at most one entry, or it has none.
+    /// The scan finds at most one entry, or there is no scan.
     finds_one_entry: bool,
-    /// Its only step selects these columns, which need no copy.
+    /// The only step selects these columns, which need no copy.
     selected: Option<&'p [Expr]>,
-    /// It has an aggregate or a join, whose separate operators can push their work down to the partitions.
+    /// The query has an aggregate or a join, whose separate operators can push their work down to the partitions.
     may_push_down: bool,
 }
 

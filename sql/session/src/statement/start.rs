@@ -84,7 +84,7 @@ impl Session {
         if self.locks.are_held() && prepared.text().text.to_ascii_lowercase().contains("pg_advisory_unlock") {
             drop(boxed(|| self.locks.verify()).await);
         }
-        // It precedes the catalog and the users, so that a change of these meanwhile ends it.
+        // The lease is read before the catalog and the users, so that a change of these meanwhile ends it.
         let lease = self.is_nested().then(|| self.catalog_lease()).flatten();
         let (catalog, is_new) = self.start_statement(statement, params).await?;
         self.require_origin_catalog(catalog.version)?;
@@ -118,7 +118,7 @@ impl Session {
         }
     }
 
-    /// The lease of the node's catalog, if the next statement has that catalog as the transaction does now.
+    /// The lease of the node's catalog, if the transaction has that catalog and its next statement can keep it.
     #[inline]
     fn catalog_lease(&self) -> Option<CatalogLease> {
         let Open { catalog, written_by, has_new_catalog, .. } = self.open.as_ref()?;
