@@ -22,7 +22,6 @@ pub(crate) struct Ready {
     /// The cluster's users.
     pub(super) users: Arc<Authority>,
     /// Set if a function can repeat the statement in the same environment without planning it, while the node's catalog has this lease.
-    /// So a change of users outside of SQL, or the expiry of credentials, reaches a running loop with the next lease.
     lease: Option<CatalogLease>,
 }
 
@@ -65,7 +64,10 @@ impl Session {
     pub(super) fn repeat_statement(&mut self, ready: &Ready) -> bool {
         // The environment does not show new hypothetical indexes.
         let is_repeatable = ready.lease.is_some() && ready.is_generic() && self.hypothetical.all().is_empty();
-        if !is_repeatable || self.catalog_lease() != ready.lease {
+        if !is_repeatable
+            || self.catalog_lease() != ready.lease
+            || !Arc::ptr_eq(&self.shared.database.authority(), &ready.users)
+        {
             return false;
         }
         self.transaction().store.lock_timeout = self.settings.known().lock_timeout;
@@ -84,7 +86,7 @@ impl Session {
         if self.locks.are_held() && prepared.text().text.to_ascii_lowercase().contains("pg_advisory_unlock") {
             drop(boxed(|| self.locks.verify()).await);
         }
-        // The lease is read before the catalog and the users, so that a change of these meanwhile ends it.
+        // The lease is read before the catalog, so that a change of that meanwhile ends it.
         let lease = self.is_nested().then(|| self.catalog_lease()).flatten();
         let (catalog, is_new) = self.start_statement(statement, params).await?;
         self.require_origin_catalog(catalog.version)?;
