@@ -3,7 +3,7 @@
   refresh  builds an instrumented node, trains it, and rewrites the profile
   check    builds that node, and reports how much of the profile still matches it
 
-Training needs pgbench, npm, micromamba and the packages in sql/requirements.txt.
+Training needs pgbench, npm, micromamba and the packages in tests/bench/sql/requirements.txt.
 """
 
 import argparse
