@@ -56,8 +56,8 @@ type Cost = [f64; 2];
 
 /// Each operation, with its budgets through the leader and through a follower.
 const OPERATIONS: [(&str, Work, [Cost; 2]); 4] = [
-    ("select", Work::Sql(&[SELECT]), [[42.0, 0.5], [114.0, 2.5]]),
-    ("tpc-b", Work::Sql(&TPC_B), [[538.0, 4.5], [805.0, 13.5]]),
+    ("select", Work::Sql(&[SELECT]), [[38.0, 0.5], [110.0, 2.5]]),
+    ("tpc-b", Work::Sql(&TPC_B), [[527.0, 4.5], [795.0, 13.5]]),
     ("put", Work::Put, [[265.0, 4.5], [318.0, 6.5]]),
     ("session", Work::Session, [[540.0, 0.5], [550.0, 0.5]]),
 ];
@@ -79,24 +79,24 @@ const STATEMENT_SCHEMA: &str = "
 /// Short statements, with the most allocations of one execution in a function's loop on the leader. These include its share of the commit,
 /// on all replicas. `k` is the ID of a member, and `fresh` is a new ID.
 const STATEMENTS: [(&str, &str, f64); 11] = [
-    ("select", "SELECT balance INTO x FROM members WHERE id = k", 18.0),
-    ("select-unique", "SELECT balance INTO x FROM members WHERE mail = 'user' || k", 38.0),
-    ("select-range", "SELECT sum(balance) INTO x FROM members WHERE id BETWEEN k AND k + 19", 46.0),
-    ("select-index", "SELECT max(balance) INTO x FROM members WHERE owner = k / 10", 49.0),
-    ("select-top", "SELECT id INTO x FROM members WHERE id > k ORDER BY id LIMIT 1", 48.0),
+    ("select", "SELECT balance INTO x FROM members WHERE id = k", 17.0),
+    ("select-unique", "SELECT balance INTO x FROM members WHERE mail = 'user' || k", 37.0),
+    ("select-range", "SELECT sum(balance) INTO x FROM members WHERE id BETWEEN k AND k + 19", 44.0),
+    ("select-index", "SELECT max(balance) INTO x FROM members WHERE owner = k / 10", 47.5),
+    ("select-top", "SELECT id INTO x FROM members WHERE id > k ORDER BY id LIMIT 1", 47.0),
     (
         "join",
         "SELECT length(o.name) INTO x FROM members m JOIN owners o ON o.id = m.owner WHERE m.id = k",
-        46.0,
+        44.5,
     ),
-    ("update", "UPDATE members SET balance = balance + 1 WHERE id = k", 44.0),
-    ("update-indexed", "UPDATE members SET owner = (owner + 1) % 100 WHERE id = k", 74.0),
-    ("insert", "INSERT INTO events VALUES (fresh, k, 'something has happened')", 44.0),
-    ("insert-child", "INSERT INTO payments VALUES (fresh, k, 100)", 93.0),
+    ("update", "UPDATE members SET balance = balance + 1 WHERE id = k", 42.5),
+    ("update-indexed", "UPDATE members SET owner = (owner + 1) % 100 WHERE id = k", 71.5),
+    ("insert", "INSERT INTO events VALUES (fresh, k, 'something has happened')", 42.5),
+    ("insert-child", "INSERT INTO payments VALUES (fresh, k, 100)", 95.0),
     (
         "upsert",
         "INSERT INTO counters VALUES (k, 1) ON CONFLICT (name) DO UPDATE SET n = counters.n + 1",
-        50.0,
+        48.5,
     ),
 ];
 
