@@ -1,8 +1,8 @@
-//! An application's roles with the names of the built-in ones.
+//! The built-in roles, and an application's roles with their names.
 
 use super::storage::http;
-use super::{expect, run, sign_in, superuser};
-use crate::harness::{Cluster, trandb};
+use super::{ask, expect, run, sign_in, superuser};
+use crate::harness::{Cluster, eventually, trandb};
 
 #[test]
 fn an_applications_admin_is_an_ordinary_role() {
@@ -89,4 +89,31 @@ fn an_applications_admin_is_an_ordinary_role() {
     run(&mut ada, "ALTER ROLE admin RENAME TO root");
     expect(&mut bob, &[("SET ROLE root", "42501"), ("SET ROLE admin", "")]);
     expect(&mut bob, &own);
+}
+
+#[test]
+fn a_running_loop_loses_a_role_that_is_removed_outside_of_sql() {
+    let cluster = Cluster::single(&["--partitions", "1"]);
+    let node = &cluster.nodes[0];
+    let mut ada = superuser(node);
+    run(
+        &mut ada,
+        "CREATE USER eve PASSWORD 'example' IN ROLE pg_trandb_writer; CREATE TABLE log (n int);
+        CREATE TABLE gate (n int); GRANT SELECT ON gate TO eve; CREATE SEQUENCE turns; GRANT USAGE ON turns TO eve",
+    );
+    let mut eve = sign_in(node, "eve");
+    run(&mut eve, "SET statement_timeout = '30s'");
+
+    let looping = "DO $$ BEGIN FOR turn IN 1..4 LOOP
+        INSERT INTO log VALUES (nextval('turns'));
+        WHILE turn = 3 AND NOT EXISTS (SELECT FROM gate) LOOP PERFORM pg_sleep(0.001); END LOOP;
+    END LOOP; END $$";
+    std::thread::scope(|scope| {
+        scope.spawn(|| expect(&mut eve, &[(looping, "42501")]));
+        eventually("the loop is at the gate", || {
+            (ask(&mut ada, "SELECT last_value >= 3 FROM turns") == "t").then_some(()).ok_or("too few turns")
+        });
+        assert_eq!(http(node, "ada", "PUT", "/admin/users/eve", r#"{"roles": []}"#), 204);
+        run(&mut ada, "INSERT INTO gate VALUES (1)");
+    });
 }
