@@ -61,6 +61,8 @@ pub enum Feature {
     ReservedRoleNames,
     /// The system group records when users, memberships and grants began.
     GrantTimes,
+    /// The leaders of its locks confirm a deadlock.
+    ConfirmedDeadlocks,
 }
 
 impl Feature {
@@ -68,9 +70,11 @@ impl Feature {
     pub const fn since(self) -> ClusterVersion {
         match self {
             Self::WideKeyspaceIds | Self::SlotLineage => ClusterVersion::V12,
-            Self::Alterations | Self::PostgresAddresses | Self::ReservedRoleNames | Self::GrantTimes => {
-                ClusterVersion::V13
-            }
+            Self::Alterations
+            | Self::PostgresAddresses
+            | Self::ReservedRoleNames
+            | Self::GrantTimes
+            | Self::ConfirmedDeadlocks => ClusterVersion::V13,
         }
     }
 }

@@ -60,6 +60,7 @@ const SCENARIOS: &[(Planted, &str)] = &[
     (Planted::SubscriptionIgnoresRings, "subscription_ring"),
     (Planted::ForwardedRunsTwice, "forwarding"),
     (Planted::ProbesIgnoreSiblings, "deadlocks"),
+    (Planted::DeadlocksUnconfirmed, "late_grant"),
     (Planted::ExclusionChecksUnguarded, "exclusion"),
     (Planted::RevokedLocksCommit, "lost_locks"),
     (Planted::CachedSnapshot, "hot_rows"),

@@ -585,6 +585,17 @@ fn storms_find_undetected_deadlocks_of_sessions() {
 #[test]
 #[ignore = "ci/scenarios"]
 #[cfg(debug_assertions)]
+fn a_stale_edge_is_no_deadlock() {
+    let flags = ["--scenario", "late_grant", "--seed", "1"];
+    let (ok, report) = simulate(&flags);
+    assert!(ok, "{report}");
+    let (code, report) = exit_of(&[&flags[..], &["--plant", "deadlocks-unconfirmed"]].concat());
+    assert!(code == Some(1) && report.contains("40P01"), "{report}");
+}
+
+#[test]
+#[ignore = "ci/scenarios"]
+#[cfg(debug_assertions)]
 fn a_stale_read_by_a_woken_leader_is_found() {
     let flags = ["--scenario", "sleeping_groups", "--seed", "1"];
     let (ok, report) = simulate(&flags);

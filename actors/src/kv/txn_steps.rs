@@ -104,7 +104,9 @@ impl KvClient {
                 .iter()
                 .map(|(span, _)| span.first.as_bytes().len() + span.last.as_bytes().len() + 32)
                 .sum(),
-            LockOperation::Free { keys, .. } => keys.iter().map(|key| key.as_bytes().len() + 16).sum(),
+            LockOperation::Free { keys, .. } | LockOperation::Confirm { keys, .. } => {
+                keys.iter().map(|key| key.as_bytes().len() + 16).sum()
+            }
             _ => 256,
         };
         let call = Call { partition, writes: false, weight };

@@ -7,7 +7,7 @@ use super::peers::{Start, lock_and_read, read_snapshot, scan_partitions, serve_p
 use super::{TxnIds, Txns};
 use crate::context::{IDLE_TICK, NodeContext, find_deadlocks};
 use crate::kv::KvClient;
-use crate::mailboxes::{CoordinatorsMessage, RouterMessage, TxnAction, TxnMessage};
+use crate::mailboxes::{CoordinatorsMessage, DeadlockCall, RouterMessage, TxnAction, TxnMessage};
 use ractor::{Actor, ActorProcessingErr, ActorRef, SupervisionEvent};
 use std::sync::Arc;
 use std::time::Duration;
@@ -50,6 +50,11 @@ impl Actor for CoordinatorsActor {
             CoordinatorsMessage::NodeScan(call, reply) => scan_partitions(context, call, reply),
             CoordinatorsMessage::Left((txns, user), reply) => {
                 context.transactions.mark_disconnected(&txns, user, context.time.uptime_ms());
+                reply.send(());
+            }
+            CoordinatorsMessage::Deadlock(DeadlockCall::Confirm(confirmation), reply) => {
+                let kv = KvClient::new(context.clone());
+                tokio::spawn(async move { Locks::of(&kv).confirm_deadlock(confirmation).await });
                 reply.send(());
             }
             CoordinatorsMessage::Deadlock(call, reply) => {

@@ -168,6 +168,8 @@ pub enum Planted {
     AutomaticIndexRegresses,
     /// Deadlock detection does not know which transactions belong to the same SQL session.
     ProbesIgnoreSiblings,
+    /// A cycle that a probe has found counts as a deadlock without asking the leaders.
+    DeadlocksUnconfirmed,
     /// A statement uses its transaction's ID, which was issued earlier, as its snapshot.
     CachedSnapshot,
     /// A lock comes with the applied value of its key, although an intent or a write in flight covers the key.
@@ -301,6 +303,7 @@ pub const PLANTED: &[(&str, Planted)] = &[
     ("subscription-ignores-rings", Planted::SubscriptionIgnoresRings),
     ("automatic-index-regresses", Planted::AutomaticIndexRegresses),
     ("probes-ignore-siblings", Planted::ProbesIgnoreSiblings),
+    ("deadlocks-unconfirmed", Planted::DeadlocksUnconfirmed),
     ("cached-snapshot", Planted::CachedSnapshot),
     ("grant-ignores-pending-writes", Planted::GrantIgnoresPendingWrites),
     ("forwarded-runs-twice", Planted::ForwardedRunsTwice),

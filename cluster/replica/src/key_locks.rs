@@ -211,6 +211,14 @@ impl<C: Caller> Replica<C> {
             }
             LockOperation::Release => self.release_locks(txn, effects),
             LockOperation::Spans(spans) => events = self.locks.core.set_spans(txn, spans, now_ms),
+            LockOperation::Confirm { keys, blocker } => {
+                // A deposed leader's queues are stale, so this response waits like a grant.
+                if let Some(ticket) =
+                    keys.iter().find_map(|key| self.locks.core.ticket_behind(key, txn, blocker))
+                {
+                    return self.locks.granted.push((caller, LockResponse::Waiting(ticket)));
+                }
+            }
         }
         self.lock_events(events, effects);
         effects.answer(caller, Reply::Lock(answer));

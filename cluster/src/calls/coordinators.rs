@@ -1,7 +1,7 @@
 //! Calls to the transaction coordinators of a node.
 
 use crate::access::{SignedIn, UserId};
-use crate::txn::{Claim, ClaimCursor, ClaimPage, HeldLock, Probe, TxnRequest, TxnResponse};
+use crate::txn::{Claim, ClaimCursor, ClaimPage, Confirmation, HeldLock, Probe, TxnRequest, TxnResponse};
 use crate::wire::{KeyResult, TraceContext};
 use crate::{EncodedKey, Error, NodeId, PartitionId, Timestamp, TxnId};
 use serde::{Deserialize, Serialize};
@@ -76,6 +76,8 @@ pub enum DeadlockCall {
     Probe(Probe),
     /// A cycle whose first transaction, which belongs to the receiving node, is the victim.
     Victim(Vec<TxnId>),
+    /// A cycle whose next edge begins at a transaction of the receiving node.
+    Confirm(Confirmation),
 }
 
 impl DeadlockCall {
@@ -85,6 +87,7 @@ impl DeadlockCall {
             Self::Waits { txn, .. } => Some(txn.node),
             Self::Probe(probe) => probe.path.last().map(|txn| txn.node),
             Self::Victim(cycle) => cycle.first().map(|txn| txn.node),
+            Self::Confirm(confirmation) => confirmation.edge().map(|(waiter, _)| waiter.node),
         }
     }
 }

@@ -61,6 +61,13 @@ pub enum LockOperation {
     Release,
     /// Replace the transaction's escalated locks.
     Spans(LockSpans),
+    /// Confirm an edge of a deadlock. The response is [`LockResponse::Waiting`] if it exists.
+    Confirm {
+        /// The keys for one of which the transaction may be waiting.
+        keys: Vec<EncodedKey>,
+        /// The transaction that it may be waiting for.
+        blocker: TxnId,
+    },
 }
 
 /// The answer to a [`LockOperation`].
@@ -92,4 +99,6 @@ pub enum LockResponse {
         /// The value that this commit writes.
         found: crate::txn::LockedValue,
     },
+    /// The transaction waits with this ticket.
+    Waiting(u64),
 }

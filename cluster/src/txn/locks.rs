@@ -330,6 +330,12 @@ impl Locks {
         self.queues.values().flatten().any(|waiter| waiter.txn == txn)
     }
 
+    /// The ticket with which a transaction waits for `blocker` in the queue of a key.
+    pub fn ticket_behind(&self, key: &EncodedKey, txn: TxnId, blocker: TxnId) -> Option<u64> {
+        let waiter = self.queues.get(key)?.iter().find(|waiter| waiter.txn == txn)?;
+        waiter.behind.contains(&blocker).then_some(waiter.tickets.own)
+    }
+
     /// Releases all locks and queue positions of a transaction.
     pub fn release(&mut self, txn: TxnId) -> Vec<LockEvent> {
         let Requests { keys, .. } = self.requests.remove(&txn).unwrap_or_default();

@@ -41,6 +41,24 @@ fn first_come_first_served() {
 }
 
 #[test]
+fn only_a_current_edge_has_a_ticket() {
+    let mut locks = Locks::default();
+    for number in 1..=3 {
+        acquire(&mut locks, number, Exclusive);
+    }
+    let edges = |locks: &Locks| {
+        [(2, 1), (3, 2), (3, 1), (1, 3)]
+            .map(|(from, to)| locks.ticket_behind(&key(), txn(from), txn(to)).is_some())
+    };
+    assert_eq!(edges(&locks), [true, true, false, false]);
+    locks.give_up(&key(), txn(2));
+    assert_eq!(edges(&locks), [false, false, true, false]);
+    locks.lower(&key(), txn(1), None);
+    acquire(&mut locks, 1, Exclusive);
+    assert_eq!(edges(&locks), [false, false, false, true]);
+}
+
+#[test]
 fn a_holder_raises_its_lock_ahead_of_other_waiters() {
     let mut locks = Locks::default();
     assert_eq!(acquire(&mut locks, 1, Share), [granted(1)]);

@@ -31,7 +31,7 @@ pub use step::{
 pub use trandb_api::{ABORTED_BY_INQUIRY, AbortCause};
 pub use trandb_protocol::txn::*;
 
-pub use waits::{PROBE_MAX, Probe, Probed, Tickets, Waits};
+pub use waits::{Confirmation, Confirmed, PROBE_MAX, Probe, Probed, Tickets, Waits};
 
 use crate::timestamp::Timestamp;
 

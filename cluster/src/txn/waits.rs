@@ -2,7 +2,9 @@
 //!
 //! A transaction waits for one lock at a time, and its coordinator's node knows its blockers. When the wait begins, a *probe* is sent to
 //! each blocker's node. If the blocker is waiting too, the probe's path is extended and it is forwarded. A probe that reaches a transaction
-//! on its own path has found a cycle. The youngest member is the victim; its node first confirms that it is still waiting.
+//! on its own path has found a cycle. The youngest member is the victim.
+//!
+//! A node learns of its waiters' edges by messages, which can be late. So a cycle counts only after its [`Confirmation`].
 //!
 //! A waiter that is queued behind another waiter depends on it only while that one keeps its place. Each place has a [ticket](Tickets), and a
 //! probe follows such an edge only if the ticket is still current. Otherwise a waiter that left the queue and joined it again would close a cycle.
@@ -50,6 +52,52 @@ pub struct Probe {
     /// The ticket that the last transaction must hold, if it was reached as a waiter.
     #[serde(default)]
     ticket: Option<u64>,
+}
+
+/// A cycle whose edges the leaders of their locks check one after another: backwards from the victim's, which is checked again at the end.
+///
+/// A waiter releases no lock, so an edge to a waiter lasts as long as that one's own wait. If the victim has had one place in its queue
+/// throughout, the deadlock is therefore real, although a timeout or a cancellation may have ended it since.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Confirmation {
+    /// Its first transaction is the victim.
+    cycle: Vec<TxnId>,
+    /// The victim's ticket at the first check.
+    ticket: Option<u64>,
+    /// The position in the cycle of the next waiter to check. The victim's is the cycle's length at first.
+    position: usize,
+}
+
+/// The action to take after a leader has confirmed an edge.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Confirmed {
+    /// Check the preceding edge.
+    Next(Confirmation),
+    /// Abort the first transaction of this cycle.
+    Deadlock(Vec<TxnId>),
+}
+
+impl Confirmation {
+    /// Begins with the first transaction of a cycle, which is the victim.
+    pub fn of(cycle: Vec<TxnId>) -> Self {
+        Self { position: cycle.len(), cycle, ticket: None }
+    }
+
+    /// The waiter and the blocker to check next.
+    pub fn edge(&self) -> Option<(TxnId, TxnId)> {
+        let waiter = self.position.checked_rem(self.cycle.len())?;
+        Some((self.cycle[waiter], self.cycle[(waiter + 1) % self.cycle.len()]))
+    }
+
+    /// Follows the confirmation of [`Self::edge`] for a waiter with this ticket. None if the victim has left its place meanwhile.
+    pub fn advance(self, ticket: u64) -> Option<Confirmed> {
+        match self.position.checked_sub(1) {
+            Some(position) => {
+                Some(Confirmed::Next(Self { position, ticket: self.ticket.or(Some(ticket)), ..self }))
+            }
+            None => (self.ticket == Some(ticket)).then_some(Confirmed::Deadlock(self.cycle)),
+        }
+    }
 }
 
 /// The action to take after a probe or a new wait.
@@ -269,6 +317,20 @@ mod tests {
             let Probed::Forward(probes) = probed else { panic!("{probed:?}") };
             assert_eq!(deliver(&nodes, probes, 1).len(), cycles);
         }
+    }
+
+    #[test]
+    fn a_cycle_is_confirmed_backwards_and_only_if_its_victim_has_kept_its_place() {
+        let cycle = [7, 1, 2].map(txn);
+        let mut confirmation = Confirmation::of(cycle.to_vec());
+        for (waiter, blocker) in [(7, 1), (2, 7), (1, 2)] {
+            assert_eq!(confirmation.edge(), Some((txn(waiter), txn(blocker))));
+            let Some(Confirmed::Next(next)) = confirmation.advance(waiter) else { panic!("edges remain") };
+            confirmation = next;
+        }
+        assert_eq!(confirmation.edge(), Some((txn(7), txn(1))));
+        assert_eq!(confirmation.clone().advance(8), None);
+        assert_eq!(confirmation.advance(7), Some(Confirmed::Deadlock(cycle.to_vec())));
     }
 
     #[test]

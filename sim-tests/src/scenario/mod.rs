@@ -21,6 +21,7 @@ mod gather;
 mod hot_rows;
 mod ingest;
 mod late_catalog_renewal;
+mod late_grant;
 mod leader_disk_full;
 mod leadership_transfer;
 mod load;
@@ -144,6 +145,7 @@ pub const SCENARIOS: &[Scenario] = &[
     slow_links::SCENARIO,
     sleeping_groups::SCENARIO,
     late_catalog_renewal::SCENARIO,
+    late_grant::SCENARIO,
     failover::SCENARIO,
     standby::SCENARIO,
     switchover::SCENARIO,

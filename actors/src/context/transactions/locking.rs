@@ -7,8 +7,10 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, MutexGuard};
 use std::time::Duration;
 use tokio::sync::oneshot;
-use trandb_cluster::txn::{HeldLocks, KeyLockRequest, LOCK_SILENCE_MS_MAX, Probed, Waits};
+use trandb_cluster::txn::{Confirmation, HeldLocks, KeyLockRequest, LOCK_SILENCE_MS_MAX, Probed, Waits};
+use trandb_cluster::version::Feature;
 use trandb_cluster::{EncodedKey, Error, PartitionId, TxnId};
+use trandb_runtime::fault::{Planted, is_planted};
 
 /// The timeout of a probe. If one is lost, its deadlock lasts until a member of the cycle reaches its deadline.
 const PROBE_MAX: Duration = Duration::from_millis(LOCK_SILENCE_MS_MAX / 2);
@@ -66,47 +68,53 @@ impl Transactions {
         }
     }
 
-    /// Handles a deadlock detection message, and returns the next step.
-    fn handle_deadlock_call(&self, call: DeadlockCall) -> Probed {
-        let mut locking = self.locking();
-        match call {
-            // A transaction that no longer waits has acquired its lock or given up.
-            DeadlockCall::Waits { txn, .. } if !locking.victims.contains_key(&txn) => {
-                Probed::Forward(Vec::new())
-            }
-            // A late report of its previous wait would add a false edge.
-            DeadlockCall::Waits { txn, .. } if locking.awaits_predecessors(txn) => {
-                Probed::Forward(Vec::new())
-            }
-            DeadlockCall::Waits { txn, behind, tickets } => locking.waits.set(txn, behind, tickets),
-            DeadlockCall::Probe(probe) => locking.waits.probe(probe),
-            DeadlockCall::Victim(cycle) => {
-                if locking.waits.confirms(&cycle)
-                    && let Some(waiter) = cycle.first().map(|victim| locking.waits.waiter_for(*victim))
-                    && let Some((_, sender)) = locking.victims.remove(&waiter)
-                {
-                    metrics::counter!("trandb_txn_deadlocks_total").increment(1);
-                    // The waiter may have just acquired its lock.
-                    let _ = sender.send(Error::deadlock(&cycle));
-                }
-                Probed::Forward(Vec::new())
-            }
+    /// Fails the wait of a cycle's first transaction, if that still waits for the second.
+    pub(crate) fn abort_victim(&self, cycle: &[TxnId]) {
+        let locking = &mut *self.locking();
+        if locking.waits.confirms(cycle)
+            && let Some((_, sender)) = locking.victims.remove(&locking.waits.waiter_for(cycle[0]))
+        {
+            metrics::counter!("trandb_txn_deadlocks_total").increment(1);
+            // The waiter may have just acquired its lock.
+            let _ = sender.send(Error::deadlock(cycle));
         }
     }
 }
 
 /// Follows waits from node to node until each chain ends or closes.
 pub(crate) fn find_deadlocks(context: &Arc<NodeContext>, call: DeadlockCall) {
-    let Some(node) = call.node() else { return };
-    if node != context.node {
-        let hub = context.hub.clone();
-        tokio::spawn(async move {
-            let make = |reply| CoordinatorsMessage::Deadlock(call.clone(), reply);
-            let _ = hub.call::<_, ()>(node, COORDINATORS, PROBE_MAX, 256, make).await;
-        });
-        return;
-    }
-    match context.transactions.handle_deadlock_call(call) {
+    let (Some(node), transactions) = (call.node(), &context.transactions) else { return };
+    let probed = match call {
+        DeadlockCall::Waits { txn, behind, tickets } if node == context.node => {
+            let mut locking = transactions.locking();
+            // Such a report is of an earlier wait.
+            if !locking.victims.contains_key(&txn) || locking.awaits_predecessors(txn) {
+                return;
+            }
+            locking.waits.set(txn, behind, tickets)
+        }
+        DeadlockCall::Probe(probe) if node == context.node => transactions.locking().waits.probe(probe),
+        DeadlockCall::Victim(cycle) if node == context.node => {
+            if !context.cluster_version().has(Feature::ConfirmedDeadlocks)
+                || is_planted(Planted::DeadlocksUnconfirmed)
+            {
+                return transactions.abort_victim(&cycle);
+            }
+            if transactions.locking().waits.confirms(&cycle) {
+                find_deadlocks(context, DeadlockCall::Confirm(Confirmation::of(cycle)));
+            }
+            return;
+        }
+        // A confirmation asks leaders, so it goes to the coordinators' supervisor also on this node.
+        call => {
+            let hub = context.hub.clone();
+            return drop(tokio::spawn(async move {
+                let make = |reply| CoordinatorsMessage::Deadlock(call, reply);
+                let _ = hub.call::<_, ()>(node, COORDINATORS, PROBE_MAX, 256, make).await;
+            }));
+        }
+    };
+    match probed {
         Probed::Forward(probes) => {
             probes.into_iter().for_each(|probe| find_deadlocks(context, DeadlockCall::Probe(probe)))
         }

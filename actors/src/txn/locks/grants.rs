@@ -302,7 +302,7 @@ impl Locks<'_> {
                 Err(Error::unavailable(format!("the key {key} is locked by transaction {holder}")))
             }
             LockResponse::TimedOut { .. } | LockResponse::Done => Ok(None),
-            LockResponse::Committing(_) => Err(Error::unexpected_response()),
+            LockResponse::Committing(_) | LockResponse::Waiting(_) => Err(Error::unexpected_response()),
         }
     }
 

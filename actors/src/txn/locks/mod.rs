@@ -1,6 +1,7 @@
 //! Locks from the coordinator's side: requested from the nodes that lead their keys, and released at the end.
 
 mod commit;
+mod deadlocks;
 mod grants;
 mod holders;
 mod parts;

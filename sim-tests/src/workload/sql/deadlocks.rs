@@ -34,6 +34,11 @@ const ADVISORY: [Conflict; 3] = [
 /// It locks the name, and is always rolled back.
 const SCHEMA: Conflict = ["CREATE SCHEMA contended_#"; 2];
 
+/// Holds a lock several times, each for long enough that a waiter's edge is reported. The shared lock keeps the holder's transaction the same.
+const TURNS: &str = "SELECT pg_advisory_lock_shared(-1); DO $$ BEGIN FOR turn IN 1..4 LOOP
+    PERFORM pg_advisory_lock(#); PERFORM pg_sleep(0.15); PERFORM pg_advisory_unlock(#);
+END LOOP; END $$";
+
 /// The locks of a client. A round uses new ones, because the last round's may outlive a broken connection.
 const LOCKS_PER_CLIENT: usize = 1_000_000;
 
@@ -58,6 +63,10 @@ impl Workload for Deadlocks {
                     Ok(true) if !has_cycle => {
                         return Err("sql: a deadlock was reported without a cycle".into());
                     }
+                    result => tolerate(result.map(drop)).await?,
+                }
+                match pair.take_turns().await {
+                    Ok(true) => return Err("sql: a deadlock was reported for a single lock".into()),
                     result => tolerate(result.map(drop)).await?,
                 }
             }
@@ -88,7 +97,21 @@ impl Pair {
         }
 
         let second_wants = if has_cycle { &second_wants } else { "SELECT pg_sleep(0.3)" };
-        let (first, second) = futures_util::join!(finish(first, &first_wants), finish(second, second_wants));
+        self.finish([&first_wants, second_wants]).await
+    }
+
+    /// Passes one lock back and forth. Its former holder queues again before the new one knows of its grant.
+    async fn take_turns(&mut self) -> Result<bool, Failure> {
+        self.next_lock += 2;
+        let turns = format!("{RELEASE}; {TURNS}").replace('#', &self.next_lock.to_string());
+        self.finish([&turns, &turns]).await
+    }
+
+    /// Runs a last statement in each session. Returns whether one was a deadlock's victim.
+    async fn finish(&mut self, statements: [&str; 2]) -> Result<bool, Failure> {
+        let [first, second] = &mut self.sessions;
+        let (first, second) =
+            futures_util::join!(finish(first, statements[0]), finish(second, statements[1]));
         sleep(Duration::from_millis(100)).await;
         match (first, second) {
             (Ok(true), _) | (_, Ok(true)) => Ok(true),
