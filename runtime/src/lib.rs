@@ -50,5 +50,6 @@ pub mod runs;
 pub mod scratch;
 pub mod telemetry;
 pub mod tls;
+pub mod unordered;
 pub mod wal;
 pub mod workers;

@@ -9,8 +9,7 @@ use super::{SchemaLeases, Staging, Txns};
 use crate::gauges::CommitKind;
 use crate::kv::KvClient;
 use bytes::Bytes;
-use futures_util::future::BoxFuture;
-use futures_util::stream::{FuturesUnordered, StreamExt};
+use futures_util::stream::StreamExt;
 use std::sync::Arc;
 use tokio::time::Instant;
 use tracing::Span;
@@ -20,6 +19,7 @@ use trandb_cluster::txn::{AbortCause, Commit, Conflict, Coordinator, Plan, Prepa
 use trandb_cluster::wire::TraceContext;
 use trandb_cluster::{Error, ErrorCode, PartitionId, Timestamp, TxnId};
 use trandb_runtime::fault::{Planted, dies, is_planted, reach};
+use trandb_runtime::unordered::Unordered;
 
 /// See [`Planted::ResolveWrongTimestamp`].
 const WRONG_MS: u64 = 50;
@@ -234,7 +234,7 @@ struct Run {
     commit: Commit,
     began: Instant,
     trace: Option<TraceContext>,
-    calls: FuturesUnordered<BoxFuture<'static, StepResult>>,
+    calls: Unordered<StepResult>,
     /// The partitions that have prepared a part, and whether one has refused a part because of a split or merge.
     prepared: Vec<PartitionId>,
     has_seen_reshape: bool,
@@ -254,7 +254,7 @@ impl Run {
             commit,
             began,
             trace,
-            calls: FuturesUnordered::new(),
+            calls: Unordered::default(),
             prepared: Vec::new(),
             has_seen_reshape: false,
             phase: None,
@@ -311,7 +311,7 @@ impl Run {
         }
         let dies = dies(node, "telling");
         if let Some(first) = calls.first().filter(|_| dies) {
-            self.calls.clear();
+            self.calls = Unordered::default();
             self.send(first.clone());
             self.calls.next().await;
         }

@@ -24,7 +24,6 @@ use crate::postgres::serve_switched;
 use crate::share::Share;
 use futures_util::StreamExt;
 use futures_util::future::BoxFuture;
-use futures_util::stream::FuturesUnordered;
 use ractor::ActorRef;
 use std::collections::VecDeque;
 use std::future::{Future, poll_fn};
@@ -41,6 +40,7 @@ use trandb_cluster::limits::CLIENT_FRAME_BYTES_MAX;
 use trandb_cluster::wire::ServerFrame;
 use trandb_runtime::foreign_clients::{ListenerKind, Opening, Protocol, recognise, reject_protocol};
 use trandb_runtime::keepalive::KeepaliveControl;
+use trandb_runtime::unordered::Unordered;
 use trandb_sql_service::connection::SessionMessage;
 
 /// The time limit from a frame's first byte to its last, not counting pauses in reading. It allows the largest frame at 140 kB/s.
@@ -65,7 +65,7 @@ pub(super) struct Pump {
     phase: Phase,
     input: Input,
     output: Output,
-    running: FuturesUnordered<BoxFuture<'static, Answered>>,
+    running: Unordered<Answered>,
     /// Responses that wait for space in the output.
     answered: VecDeque<Answered>,
     in_flight: usize,
@@ -109,7 +109,7 @@ impl Pump {
             phase: Phase::Handshake { until: Instant::now() + HELLO_TIMEOUT },
             input: Input::new(HELLO_BYTES_MAX),
             output: Output::default(),
-            running: FuturesUnordered::new(),
+            running: Unordered::default(),
             answered: VecDeque::new(),
             in_flight: 0,
             in_flight_max: 0,
