@@ -3,16 +3,60 @@
 //! The system allocator does not report how much is allocated, and is slow to return freed memory. jemalloc counts exactly, returns unused
 //! memory within seconds from a background thread, and needs less memory for the same data.
 
-#![allow(unsafe_code, reason = "jemalloc's statistics have a C interface")]
+#![allow(unsafe_code, reason = "an allocator handles pointers, and jemalloc's statistics have a C interface")]
 
+use std::alloc::{GlobalAlloc, Layout};
 use std::ffi::{CStr, c_char};
 use std::ptr;
+use tikv_jemallocator::Jemalloc;
 use trandb_memory::Usage;
 use trandb_runtime::engine::untouched_bytes;
 use trandb_runtime::memory::{Meter, SystemMeter, mapped_bytes};
 
 #[global_allocator]
-static ALLOCATOR: tikv_jemallocator::Jemalloc = tikv_jemallocator::Jemalloc;
+static ALLOCATOR: Allocator = Allocator;
+
+/// Up to this size, a reallocation is an allocation and a copy. jemalloc's own has no fast path, and takes several times as long.
+const COPIED_BYTES_MAX: usize = 4096;
+
+struct Allocator;
+
+// SAFETY: all memory is jemalloc's, and is freed with the layout of its allocation.
+unsafe impl GlobalAlloc for Allocator {
+    #[inline]
+    unsafe fn alloc(&self, layout: Layout) -> *mut u8 {
+        // SAFETY: the caller's contract is the same.
+        unsafe { Jemalloc.alloc(layout) }
+    }
+
+    #[inline]
+    unsafe fn alloc_zeroed(&self, layout: Layout) -> *mut u8 {
+        // SAFETY: the caller's contract is the same.
+        unsafe { Jemalloc.alloc_zeroed(layout) }
+    }
+
+    #[inline]
+    unsafe fn dealloc(&self, memory: *mut u8, layout: Layout) {
+        // SAFETY: the caller's contract is the same.
+        unsafe { Jemalloc.dealloc(memory, layout) }
+    }
+
+    #[inline]
+    unsafe fn realloc(&self, old: *mut u8, layout: Layout, size: usize) -> *mut u8 {
+        // SAFETY: the caller guarantees that `old` has this layout, and that the size is valid for its alignment. Both blocks hold the copied bytes.
+        unsafe {
+            if size.max(layout.size()) > COPIED_BYTES_MAX {
+                return Jemalloc.realloc(old, layout, size);
+            }
+            let new = Jemalloc.alloc(Layout::from_size_align_unchecked(size, layout.align()));
+            if !new.is_null() {
+                ptr::copy_nonoverlapping(old, new, size.min(layout.size()));
+                Jemalloc.dealloc(old, layout);
+            }
+            new
+        }
+    }
+}
 
 /// jemalloc's startup options. A background thread returns pages that have been unused for two seconds (by default, allocating threads do
 /// that after ten). Each thread's cache is garbage-collected after every MiB instead of every 64 KiB, which cost 3 % of a write. Each
