@@ -8,12 +8,13 @@
 
 use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};
+use smallvec::SmallVec;
 use std::fmt;
 use xxhash_rust::xxh3::{Xxh3Default, xxh3_128};
 
 /// Input up to this many bytes is hashed from the stack at once; more goes through the streaming hasher,
 /// which costs some 100 ns to set up. Both give the same hash.
-const STACK_BYTES: usize = 256;
+const STACK_BYTES: usize = 1024;
 
 /// A sum of hashes of live keys, shown as 32 hexadecimal digits. Zero is the digest of no data.
 #[derive(Debug, Default, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -28,13 +29,9 @@ impl Digest {
         let parts: [&[u8]; 4] = [&length, key, &version, value];
         let total: usize = parts.iter().map(|part| part.len()).sum();
         if total <= STACK_BYTES {
-            let mut buffer = [0; STACK_BYTES];
-            let mut end = 0;
-            for part in parts {
-                buffer[end..end + part.len()].copy_from_slice(part);
-                end += part.len();
-            }
-            return Self(xxh3_128(&buffer[..end]));
+            let mut buffer = SmallVec::<[u8; STACK_BYTES]>::new();
+            parts.iter().for_each(|part| buffer.extend_from_slice(part));
+            return Self(xxh3_128(&buffer));
         }
         let mut hasher = Xxh3Default::new();
         for part in parts {
@@ -103,7 +100,7 @@ mod tests {
 
     #[test]
     fn stack_and_streaming_hashes_match_concatenated_input() {
-        for value_bytes in [0, 1, 200, 230, 231, 232, 233, 5000] {
+        for value_bytes in [0, 1, 200, 300, 1002, 1003, 1004, 5000] {
             let value = vec![7; value_bytes];
             let mut joined = 9_u32.to_be_bytes().to_vec();
             joined.extend_from_slice(b"\0\0\0\x01apple");

@@ -135,7 +135,8 @@ fn misrouted<'a>(
     mut keys: impl Iterator<Item = &'a EncodedKey>,
 ) -> Option<Error> {
     let table = context.routing_table();
-    let is_here = |key| table.map().partition_of(key) == Some(id) || was_dropped(replica, key);
+    let mut partition_of = table.map().locator();
+    let is_here = |key| partition_of(key) == Some(id) || was_dropped(replica, key);
     if epoch == Some(table.epoch())
         || is_planted(Planted::OldMapTaken)
         || keys.all(is_here)

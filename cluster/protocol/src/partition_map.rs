@@ -166,6 +166,17 @@ impl PartitionMap {
         self.of_keyspace(keyspace).iter().map(|(_, id)| *id)
     }
 
+    /// [`Self::partition_of`] for many keys, of which neighbours usually have the same keyspace.
+    pub fn locator(&self) -> impl FnMut(&EncodedKey) -> Option<PartitionId> {
+        let mut last = None;
+        move |key| {
+            let keyspace = key.home().keyspace();
+            last.take_if(|(known, _)| *known != keyspace);
+            let (_, only) = last.get_or_insert_with(|| (keyspace, self.only_partition_of(keyspace)));
+            only.or_else(|| self.partition_of(key))
+        }
+    }
+
     /// The partition that holds the key; none before the cluster is founded.
     pub fn partition_of(&self, key: &EncodedKey) -> Option<PartitionId> {
         let key = key.home();

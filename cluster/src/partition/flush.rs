@@ -130,30 +130,27 @@ impl Flush {
             }
             return (entries.bytes() > 0).then_some(entries);
         }
-        for visited in 0..self.step_keys {
-            if visited % PREFETCHED_KEYS == 0 {
-                let key_at = |offset: &usize| self.keys.at(*offset).map_or(&[][..], |(key, _)| key);
-                state.keys.prefetch(self.remaining.iter().rev().map(key_at));
-            }
-            let Some((key, _)) = self.remaining.last().and_then(|&offset| self.keys.at(offset)) else {
-                break;
-            };
-            if !self.ingested.move_to(&mut entries, Some(key), bytes_max) {
-                break;
-            }
-            let versions = state
-                .keys
-                .get(key)
-                .map(|chain| chain.between_descending(self.after, self.header.index, self.before));
-            for version in versions.into_iter().flatten() {
-                entries.add(Entry::of(key, &version));
-                self.before = version.timestamp;
-                if entries.bytes() >= bytes_max {
+        for _ in 0..self.step_keys.div_ceil(PREFETCHED_KEYS) {
+            let key_at = |offset: usize| self.keys.at(offset).map_or(&[][..], |(key, _)| key);
+            let batch = self.remaining.iter().rev().take(PREFETCHED_KEYS);
+            for found in state.keys.look_up_all(batch.map(|offset| key_at(*offset))) {
+                let Some(key) = self.remaining.last().copied().map(key_at) else { break };
+                if !self.ingested.move_to(&mut entries, Some(key), bytes_max) {
                     return Some(entries);
                 }
+                let chain = found.ok().map(|place| state.keys.at(place));
+                let versions =
+                    chain.map(|chain| chain.between_descending(self.after, self.header.index, self.before));
+                for version in versions.into_iter().flatten() {
+                    entries.add(Entry::of(key, &version));
+                    self.before = version.timestamp;
+                    if entries.bytes() >= bytes_max {
+                        return Some(entries);
+                    }
+                }
+                self.remaining.pop();
+                self.before = Timestamp::MAX;
             }
-            self.remaining.pop();
-            self.before = Timestamp::MAX;
         }
         Some(entries)
     }

@@ -1,5 +1,7 @@
 //! A list of keys in one allocation, used for the keys that a checkpoint must visit.
 
+use crate::key_map::head_of;
+
 /// Concatenated keys, each preceded by its two-byte length.
 #[derive(Debug, Default)]
 pub(super) struct KeyList(Vec<u8>);
@@ -25,11 +27,15 @@ impl KeyList {
     pub(super) fn sorted(&self) -> Vec<usize> {
         let (mut keys, mut offset) = (Vec::new(), 0);
         while let Some((key, next)) = self.at(offset) {
-            keys.push((key, offset));
+            keys.push((head_of(key), offset));
             offset = next;
         }
-        keys.sort_unstable_by_key(|(key, _)| *key);
-        keys.dedup_by_key(|(key, _)| *key);
+        // The first bytes decide most comparisons, without a cache miss.
+        let key = |offset: usize| self.at(offset).map(|(key, _)| key);
+        keys.sort_unstable_by(|left, right| {
+            left.0.cmp(&right.0).then_with(|| key(left.1).cmp(&key(right.1)))
+        });
+        keys.dedup_by(|left, right| left.0 == right.0 && key(left.1) == key(right.1));
         keys.into_iter().map(|(_, offset)| offset).collect()
     }
 

@@ -45,8 +45,8 @@ const LEAF_GROWTH: usize = 8;
 struct Leaf {
     /// The lower bound: at or below its keys, and above the keys of all earlier leaves.
     from: Box<[u8]>,
-    /// A byte of the hash of each key, in the same order.
-    tags: Vec<u8>,
+    /// A byte of the hash of each key, in the same order. They are inline, which spares each lookup a cache miss.
+    tags: SmallVec<[u8; LEAF_MAX]>,
     chains: Vec<Chain>,
     coverage: Coverage,
     used: Used,
@@ -72,7 +72,7 @@ pub(super) struct Keys {
 impl Default for Keys {
     fn default() -> Self {
         let (coverage, used) = (Coverage::ALL, Used::default());
-        let first = Leaf { from: Box::default(), tags: Vec::new(), chains: Vec::new(), coverage, used };
+        let first = Leaf { from: Box::default(), tags: SmallVec::new(), chains: Vec::new(), coverage, used };
         Self {
             leaves: vec![Box::new(first)],
             heads: LeafBounds::default(),
@@ -231,7 +231,6 @@ impl Keys {
         let Leaf { tags, chains, .. } = &mut *self.leaves[leaf];
         if chains.len() == chains.capacity() {
             chains.reserve_exact(LEAF_GROWTH);
-            tags.reserve_exact(LEAF_GROWTH);
         }
         tags.insert(nth, tag(chain.key()));
         chains.insert(nth, chain);
@@ -256,7 +255,6 @@ impl Keys {
             let fitting = rest.as_slice().iter().take(LEAF_MAX - place.nth);
             let count = fitting.take_while(|chain| end.is_none_or(|end| chain.key() < end)).count();
             let Leaf { tags, chains, .. } = &mut *self.leaves[place.leaf];
-            tags.reserve_exact(count);
             tags.extend(rest.as_slice()[..count].iter().map(|chain| tag(chain.key())));
             chains.reserve_exact(count);
             chains.extend(rest.by_ref().take(count));
@@ -266,8 +264,7 @@ impl Keys {
     /// Splits a leaf before that place. The new leaf begins at `from`.
     fn split(&mut self, Place { leaf, nth }: Place, from: Box<[u8]>) {
         let lower = &mut self.leaves[leaf];
-        let (tags, chains) = (lower.tags.split_off(nth), lower.chains.split_off(nth));
-        lower.tags.shrink_to_fit();
+        let (tags, chains) = (lower.tags.drain(nth..).collect(), lower.chains.split_off(nth));
         lower.chains.shrink_to_fit();
         let (coverage, used) = (lower.coverage, lower.used.clone());
         self.partial += usize::from(!coverage.is_complete);
@@ -312,7 +309,6 @@ impl Keys {
         self.partial -= usize::from(!second.coverage.is_complete);
         let first = &mut self.leaves[leaf];
         first.tags.extend(second.tags);
-        first.tags.shrink_to_fit();
         first.chains.extend(second.chains);
         first.chains.shrink_to_fit();
         first.coverage.floor = first.coverage.floor.max(second.coverage.floor);
