@@ -12,10 +12,12 @@ use trandb_sql_types::value::{Row, Value};
 /// The room for a row's growth.
 const SPARE_BYTES: usize = 32;
 
-/// The columns that an update reads and writes. In its rows, all others are NULL.
+/// The columns that an update reads and writes. In the rows of [`Self::read`], all others are NULL.
 #[derive(Debug)]
 pub struct RowPatch {
     reader: RowReader,
+    /// Decodes all columns.
+    whole: RowReader,
     /// By position.
     is_read: Vec<bool>,
     /// The position, number and type of each column that is encoded again, by ascending number, and [`Cell::writes_null`].
@@ -49,12 +51,12 @@ impl RowPatch {
         }
         written.sort_unstable_by_key(|(_, id, ..)| *id);
 
-        let all = RowReader::new(table, &Vec::from_iter(0..=table.columns.len()))?;
-        let reader = all.without(|place| is_read.get(place) == Some(&false));
+        let whole = RowReader::new(table, &Vec::from_iter(0..=table.columns.len()))?;
+        let reader = whole.clone().without(|place| is_read.get(place) == Some(&false));
         let of_keys = table.foreign_keys.iter().flat_map(|key| key.columns.iter().copied());
         let mut keyed = table.indexes.iter().flat_map(|index| index.needs()).chain(of_keys);
         let keeps_keys = keyed.all(|id| table.place(id).is_some_and(|place| !is_changed[place]));
-        Ok(Self { reader, is_read, written, is_replaced, keeps_keys })
+        Ok(Self { reader, whole, is_read, written, is_replaced, keeps_keys })
     }
 
     /// Whether it applies to a stored row. It does not if that has large values.
@@ -75,10 +77,15 @@ impl RowPatch {
     /// `XX001`.
     #[inline]
     pub fn read(&self, key: Bytes, stored: &Bytes) -> Result<StoredRow> {
-        let mut values = Row::new();
-        self.reader.read_into((&key, stored), stored, &mut values)?;
-        let version = values.pop().as_ref().and_then(RowVersion::of).unwrap_or_default();
-        Ok(StoredRow { version, ..StoredRow::with_key(key, values) })
+        decode(&self.reader, key, stored)
+    }
+
+    /// The same with all columns. The row lacks [`StoredRow::others`], so only [`Self::apply`] may encode it.
+    ///
+    /// # Errors
+    /// `XX001`.
+    pub fn read_whole(&self, key: Bytes, stored: &Bytes) -> Result<StoredRow> {
+        decode(&self.whole, key, stored)
     }
 
     /// Encodes the new version of a stored row.
@@ -95,6 +102,10 @@ impl RowPatch {
         });
         let last = Cell { id: VERSION_CELL, ty: Type::Int8, value: &version, writes_null: false };
         patch_row(stored, &self.is_replaced, (cells, last), &mut out)?;
+        // A transaction counts only the length of the rows that it holds.
+        if out.capacity() > out.len() + 4 * SPARE_BYTES {
+            out.shrink_to_fit();
+        }
         Ok(out.into())
     }
 
@@ -106,6 +117,14 @@ impl RowPatch {
         let columns = whole.values.into_iter().zip(values).zip(&self.is_read);
         columns.map(|((old, new), is_read)| if *is_read { new.clone() } else { old }).collect()
     }
+}
+
+#[inline]
+fn decode(reader: &RowReader, key: Bytes, stored: &Bytes) -> Result<StoredRow> {
+    let mut values = Row::new();
+    reader.read_into((&key, stored), stored, &mut values)?;
+    let version = values.pop().as_ref().and_then(RowVersion::of).unwrap_or_default();
+    Ok(StoredRow { version, ..StoredRow::with_key(key, values) })
 }
 
 #[cfg(test)]
@@ -137,11 +156,14 @@ mod tests {
             let mut partial = patch.read(Bytes::new(), &stored)?;
             let mut whole = read_row(&table, Bytes::new(), stored.clone())?;
             prop_assert_eq!(partial.version, whole.version);
+            prop_assert_eq!(&patch.read_whole(Bytes::new(), &stored)?.values, &whole.values);
             for (place, ([_, new], _)) in columns.iter().enumerate().filter(|(_, (_, flags))| flags[0] && !flags[2]) {
                 (partial.values[place], whole.values[place]) = (value(*new), value(*new));
             }
             let version = RowVersion::inserted_by(6);
             prop_assert_eq!(patch.apply(&stored, &partial.values, version)?, versioned_value(&table, &whole.values, &[], version)?);
+            let memory = patch.apply(&stored, &partial.values, version)?.try_into_mut().expect("has one owner");
+            prop_assert!(memory.capacity() <= memory.len() + 4 * SPARE_BYTES);
             prop_assert_eq!(patch.completed(&table, &stored, &partial.values), whole.values);
         }
     }

@@ -1,4 +1,4 @@
--- An update by primary key decodes only the columns that it needs. The others keep their values, their index entries and their constraints.
+-- An update encodes only the columns that it changes. The others keep their values, their index entries and their constraints.
 CREATE TABLE kinds (code int, rate numeric, PRIMARY KEY (code, rate));
 INSERT INTO kinds VALUES (1, 1.5), (2, 1.5), (2, 2.5);
 CREATE TABLE items (
@@ -84,3 +84,28 @@ CREATE VIEW light AS SELECT id, level FROM shelves WHERE level < weight WITH CHE
 UPDATE light SET level = 8 WHERE id = 1;
 UPDATE light SET level = 9 WHERE id = 1;
 SELECT * FROM boxes;
+
+-- An update of several rows copies their other columns too, whether or not they have added, dropped or large ones.
+INSERT INTO shelves SELECT n, 'y', n, n, 'blue', CASE n WHEN 3 THEN repeat('long', 50000) ELSE 'label' END FROM generate_series(2, 5) n;
+INSERT INTO boxes SELECT aisle, level FROM shelves WHERE id > 3;
+ALTER TABLE shelves ADD depth int NOT NULL DEFAULT 30 CHECK (depth > weight), DROP color;
+UPDATE shelves SET weight = weight + 1 WHERE id > 3 RETURNING *;
+UPDATE shelves SET weight = weight + 1;
+UPDATE shelves SET level = level + 10 WHERE id > 3;
+SELECT detail_of('UPDATE shelves SET weight = 6 * id WHERE id > 3');
+SELECT detail_of('UPDATE shelves SET level = 2 WHERE id > 3');
+WITH heavy AS (UPDATE shelves SET weight = weight + 1 WHERE id > 3 RETURNING weight) SELECT sum(weight) FROM heavy;
+BEGIN;
+UPDATE shelves SET label = 'own' WHERE id = 5;
+UPDATE shelves SET depth = depth + id WHERE id > 3;
+UPDATE shelves SET depth = depth + id WHERE id > 3;
+COMMIT;
+SELECT id, aisle, level, weight, length(label), depth FROM shelves ORDER BY id;
+SELECT * FROM boxes ORDER BY 1, 2;
+UPDATE items SET stock = coalesce(stock, 0) + 1;
+UPDATE items SET most = most + 1, tags = tags || '{d}';
+UPDATE items SET is_listed = true;
+UPDATE items SET code = code + 1;
+SELECT * FROM items ORDER BY id;
+SELECT id FROM items WHERE code + most = 13 ORDER BY id;
+SELECT id FROM items WHERE tags @> '{d}' ORDER BY id;

@@ -3,6 +3,7 @@
 //! A plain scan of the target alternates with the writes, unless these could move a row into its path. Any other plan runs to its end
 //! before the first write, and its rows wait in a queue.
 
+use super::change_log;
 use super::member::{Member, locate};
 use super::part::Part;
 use super::recheck::{is_touched, lock_newest, newest_versions, recheck_target};
@@ -20,6 +21,7 @@ use std::sync::Arc;
 use trandb_api::boxed;
 use trandb_sql_catalog::definitions::TriggerTiming;
 use trandb_sql_catalog::encoding::has_pointers;
+use trandb_sql_catalog::row_patch::RowPatch;
 use trandb_sql_catalog::store::{Lock, LockMode, Range, ReadMode};
 use trandb_sql_catalog::stored::{StoredRow, read_row};
 use trandb_sql_expr::plan::{Change, ChangeKind, Expr, LockWait, Plan, Scan, TargetKind};
@@ -31,6 +33,12 @@ pub(super) const LOCK_BATCH_ROWS: usize = 4096;
 
 /// A filter's constant parts are evaluated in advance for a page of more rows.
 const SHORT_PAGE_ROWS: usize = 64;
+
+/// The patch with which an `UPDATE` writes its rows, unless it needs them whole.
+#[inline]
+pub(super) fn patch_of<'c>(change: &'c Change, exec: &Exec<'_>) -> Option<&'c RowPatch> {
+    change.patch().filter(|_| !change.facts().needs_database && !change_log::is_logged(&change.table, exec))
+}
 
 /// A row that the statement's snapshot shows.
 pub(super) struct Candidate {
@@ -102,11 +110,11 @@ impl<'p> Source<'p> {
         }
     }
 
-    async fn next(&mut self, exec: &mut Exec<'_>) -> Result<Option<Vec<Found>>> {
+    async fn next(&mut self, patch: Option<&RowPatch>, exec: &mut Exec<'_>) -> Result<Option<Vec<Found>>> {
         let bare = |rows: Vec<Row>| rows.into_iter().map(|row| Found { row, stored: None }).collect();
         let rows: Option<Vec<Found>> = match self {
             Self::Ended => None,
-            Self::Table(scan, state) => read_page(scan, state, exec).await?,
+            Self::Table(scan, state) => read_page((scan, patch), state, exec).await?,
             Self::Running(operator) => operator.next(exec).await?.map(bare),
             Self::Queued(queue) => queue.next(exec).await?.map(bare),
         };
@@ -124,7 +132,7 @@ impl<'p> Source<'p> {
     /// Runs the plan to its end.
     async fn gather(&mut self, exec: &mut Exec<'_>) -> Result<()> {
         let mut queue = Box::<Queue<Row>>::default();
-        while let Some(rows) = self.next(exec).await? {
+        while let Some(rows) = self.next(None, exec).await? {
             rows.into_iter().for_each(|found| _ = queue.push(found.row));
             queue.bound(exec).await?;
         }
@@ -175,7 +183,7 @@ fn can_alternate(plan: &Plan, part: &Part<'_>) -> bool {
 
 /// Reads the next rows of [`Source::Table`], perhaps none as yet.
 async fn read_page(
-    scan: &Scan,
+    (scan, patch): (&Scan, Option<&RowPatch>),
     state: &mut ScanState<'_>,
     exec: &mut Exec<'_>,
 ) -> Result<Option<Vec<Found>>> {
@@ -196,7 +204,10 @@ async fn read_page(
         return Ok(Some(page));
     }
     for (key, value) in entries {
-        let mut stored = read_row(&scan.table, key, value.clone())?;
+        let mut stored = match patch.filter(|_| RowPatch::applies_to(&value)) {
+            Some(patch) => patch.read_whole(key, &value)?,
+            None => read_row(&scan.table, key, value.clone())?,
+        };
         stored.values.push(stored.version.into());
         if !passes(filter, &stored.values, exec)? {
             continue;
@@ -218,7 +229,11 @@ pub(super) struct ToChange<'p> {
     /// None for a view.
     lock: Option<LockMode>,
     source: Source<'p>,
+    /// Whether the rows that it reads from the table are written with the change's patch.
+    is_patched: bool,
     locked: std::vec::IntoIter<Candidate>,
+    /// For each of these, the stored form that the patch applies to. Empty if there is none.
+    patched: std::vec::IntoIter<Option<Bytes>>,
     /// See [`Locked::rewrites`].
     rewrites: u64,
     /// [`Exec::nested_rewrites`] before the first batch.
@@ -235,7 +250,17 @@ impl<'p> ToChange<'p> {
         let lock = (part.change.target != TargetKind::View).then_some(mode);
         let (locked, rewrites) = (Vec::new().into_iter(), exec.nested_rewrites());
         let source = Source::of(plan, part.change, exec);
-        let mut rows = Self { plan, lock, source, locked, rewrites, first_rewrites: rewrites };
+        let is_patched = matches!(source, Source::Table(..)) && patch_of(part.change, exec).is_some();
+        let mut rows = Self {
+            plan,
+            lock,
+            source,
+            is_patched,
+            locked,
+            patched: Default::default(),
+            rewrites,
+            first_rewrites: rewrites,
+        };
         boxed(|| rows.lock_batch(part, exec)).await?;
         Ok(rows)
     }
@@ -260,7 +285,7 @@ impl<'p> ToChange<'p> {
                 boxed(|| self.lock_batch(part, exec)).await?;
                 continue;
             };
-            let (table, rewrites) = (member.table(), self.rewrites);
+            let (table, rewrites, patched) = (member.table(), self.rewrites, self.patched.next().flatten());
             if self.lock.is_none() {
                 let row = StoredRow::with_key(key, found[..table.columns.len()].to_vec());
                 return Ok(Some((found, Locked { member, row, rewrites })));
@@ -270,6 +295,7 @@ impl<'p> ToChange<'p> {
             if is_touched(table, &row, exec).await? {
                 continue;
             }
+            part.writer.patched = patched.and_then(|encoded| Some((part.change.patch()?, encoded)));
             for mut found in std::iter::once(found).chain(alternatives) {
                 if recheck_target(&member.layout, &mut found, &row, condition, exec).await? != Some(false) {
                     return Ok(Some((found, Locked { member, row, rewrites })));
@@ -280,9 +306,10 @@ impl<'p> ToChange<'p> {
 
     async fn lock_batch(&mut self, part: &mut Part<'_>, exec: &mut Exec<'_>) -> Result<()> {
         let (mut rows, mut bytes) = (Vec::new(), 0);
+        let patch = self.is_patched.then(|| part.change.patch()).flatten();
         while rows.len() < LOCK_BATCH_ROWS
             && bytes <= exec.batch_bytes_max()
-            && let Some(mut more) = self.source.next(exec).await?
+            && let Some(mut more) = self.source.next(patch, exec).await?
         {
             bytes += more.iter().map(|found| found.row.bytes()).sum::<usize>();
             match rows.is_empty() {
@@ -298,9 +325,17 @@ impl<'p> ToChange<'p> {
             }
         }
 
+        let mut patched = Vec::new();
         let batch = match self.lock {
             Some(mode) if !rows.is_empty() && rows.iter().all(|found| found.stored.is_some()) => {
-                lock_stored(&part.writer.members.root, rows, mode, exec).await?
+                lock_stored(
+                    &part.writer.members.root,
+                    rows,
+                    mode,
+                    self.is_patched.then_some(&mut patched),
+                    exec,
+                )
+                .await?
             }
             lock => {
                 let may_repeat = lock.is_some() && !matches!(self.plan, Plan::Scan(_));
@@ -324,7 +359,8 @@ impl<'p> ToChange<'p> {
                 row.require_unchanged(action, exec).await?;
             }
         }
-        (self.locked, self.rewrites) = (batch.into_iter(), exec.nested_rewrites());
+        (self.locked, self.patched, self.rewrites) =
+            (batch.into_iter(), patched.into_iter(), exec.nested_rewrites());
         Ok(())
     }
 }
@@ -366,11 +402,12 @@ pub(super) async fn lock_candidates(
     Ok(())
 }
 
-/// The same for the rows of [`Source::Table`].
+/// The same for the rows of [`Source::Table`]. `patched` receives [`ToChange::patched`].
 async fn lock_stored(
     member: &Arc<Member>,
     rows: Vec<Found>,
     mode: LockMode,
+    mut patched: Option<&mut Vec<Option<Bytes>>>,
     exec: &mut Exec<'_>,
 ) -> Result<Vec<Candidate>> {
     let keys: Vec<Bytes> = rows.iter().filter_map(|row| Some(row.stored.as_ref()?.0.key.clone())).collect();
@@ -378,7 +415,10 @@ async fn lock_stored(
 
     let (mut batch, mut places, mut changed) = (Vec::with_capacity(rows.len()), Vec::new(), Vec::new());
     for ((Found { row: found, stored }, key), value) in rows.into_iter().zip(keys).zip(values) {
-        let newest = stored.filter(|(_, encoded)| value.as_ref() == Some(encoded)).map(|(row, _)| row);
+        let (newest, encoded) = stored.filter(|(_, encoded)| value.as_ref() == Some(encoded)).unzip();
+        if let Some(patched) = &mut patched {
+            patched.push(encoded.filter(|encoded| RowPatch::applies_to(encoded)));
+        }
         if newest.is_none() {
             places.push(batch.len());
             changed.push(value);

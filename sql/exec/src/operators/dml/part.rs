@@ -1,7 +1,6 @@
 //! One change of a statement while it runs: its assignments and its result.
 
-use super::change_log;
-use super::find::ToChange;
+use super::find::{ToChange, patch_of};
 use super::lock_ahead::{KeyedRow, lock_by_key};
 use super::recheck::is_touched;
 use super::write::own_version;
@@ -84,9 +83,7 @@ impl<'a> Part<'a> {
         };
         let (change, rewrites) = (self.change, exec.nested_rewrites());
         let is_only_read = !change.facts().needs_database;
-        let may_patch =
-            is_only_read && scan.facts().reads_one_key && !change_log::is_logged(&change.table, exec);
-        let (patch, mut found) = (may_patch.then(|| change.patch()).flatten(), None);
+        let (patch, mut found) = (scan.facts().reads_one_key.then(|| patch_of(change, exec)).flatten(), None);
         let is_done = lock_by_key((scan, patch), (mode, is_only_read), &mut found, exec).await?;
         if exec.pending().touched.is_some()
             && let Some(keyed) = &found

@@ -20,7 +20,7 @@ use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::zone::Clock;
 use trandb_sql_types::value::{Row, Value, to_text};
 
-/// The columns of a row that were decoded, and its stored form.
+/// The patch that encodes a row's new version, and its old stored form.
 pub(super) type Patched<'a> = (&'a RowPatch, Bytes);
 
 /// Whether an update is known to change no column of an index or a foreign key.

@@ -33,7 +33,7 @@ pub(super) struct Writer<'a> {
     pub(super) firing: Firing,
     /// An update may move a row to another partition.
     pub(super) may_move: bool,
-    /// Set if the one row that it updates is decoded only in part.
+    /// Set if the row that is being updated is written with a patch.
     pub(super) patched: Option<Patched<'a>>,
 }
 
