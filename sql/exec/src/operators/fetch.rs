@@ -1,7 +1,7 @@
 //! Reads particular rows: those that index entries point to, those that match a batch of a join's left rows, and those that constraints ask for.
 
 use super::gather::Each;
-use super::keys::{Keys, keys_of};
+use super::keys::{Keys, keys_with_parts};
 use super::local_rows::{FlatRows, Source, read_key};
 use super::scan::ScanState;
 use super::{Exec, NO_OUTER, Outer, place_of};
@@ -187,9 +187,10 @@ pub(super) async fn look_up_all<'p>(
     }
     let at_once = if access.is_whole_key(&scan.table) { KEYS_PER_REQUEST } else { RANGES_PER_REQUEST };
     let (mut wanted, mut numbers): (Vec<Vec<usize>>, BTreeMap<Keys, usize>) = Default::default();
+    let parts = scan.table.parts(index);
     for left in lefts.iter().take(at_once) {
         exec.count_scans(&scan.table, access, 1);
-        let keys = keys_of(&scan.table, access, left, outer, exec).await?;
+        let keys = keys_with_parts(&scan.table, (access, &parts), left, outer, exec).await?;
         if keys.len() + numbers.len() > at_once {
             if wanted.is_empty() {
                 let rest = ScanState::of_keys(scan, access, keys, outer.clone());

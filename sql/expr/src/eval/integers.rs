@@ -1,5 +1,6 @@
 //! A shortcut for the integer arithmetic and comparisons of which loops, keys and filters mostly consist. It makes no intermediate values.
 
+use crate::functions::Function;
 use crate::plan::{Expr, Kind};
 use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::value::{Value, bounds};
@@ -37,19 +38,30 @@ fn operation(expr: &Expr, row: &[Value], params: &[Value]) -> Option<i64> {
         }
         Kind::Cast { expr: inner, .. } if expr.modifier == Modifier::NONE => operand(inner, row, params)?,
         Kind::Call { function, args } => {
-            let ([sign], [left, right]) = (function.name.as_bytes(), &args[..]) else { return None };
-            let (left, right) = (operand(left, row, params)?, operand(right, row, params)?);
-            match sign {
-                b'+' => left.checked_add(right),
-                b'-' => left.checked_sub(right),
-                b'*' => left.checked_mul(right),
-                b'/' => left.checked_div(right),
-                b'%' => left.checked_rem(right),
-                _ => None,
-            }?
+            let ([_], [left, right]) = (function.name.as_bytes(), &args[..]) else { return None };
+            return arithmetic(function, operand(left, row, params)?, operand(right, row, params)?, expr.ty);
         }
         _ => return None,
     };
-    let (least, greatest) = bounds(expr.ty);
-    (least..=greatest).contains(&number).then_some(number)
+    within(number, expr.ty)
+}
+
+/// Applies an operator to two integers. None for any other function, and if it fails.
+#[inline]
+pub(super) fn arithmetic(function: &Function, left: i64, right: i64, ty: Type) -> Option<i64> {
+    let number = match function.name.as_bytes() {
+        b"+" => left.checked_add(right),
+        b"-" => left.checked_sub(right),
+        b"*" => left.checked_mul(right),
+        b"/" => left.checked_div(right),
+        b"%" => left.checked_rem(right),
+        _ => None,
+    };
+    within(number?, ty)
+}
+
+#[inline]
+fn within(number: i64, ty: Type) -> Option<i64> {
+    let (least, greatest) = bounds(ty);
+    (ty.is_integer() && (least..=greatest).contains(&number)).then_some(number)
 }

@@ -54,18 +54,15 @@ fn column(row: &[Value], index: usize) -> Result<&Value> {
     row.get(index).ok_or_else(|| SqlError::internal("an expression refers to a missing column"))
 }
 
-/// Evaluates an expression. Constants, columns and parameters are borrowed.
-fn look<'a>(
-    expr: &'a Expr,
-    (row, params): (&'a [Value], &'a [Value]),
-    value: &impl Fn(&Expr) -> Result<Value>,
-) -> Result<Cow<'a, Value>> {
-    Ok(match &expr.kind {
-        Kind::Const(value) => Cow::Borrowed(value),
-        Kind::Column { level: 0, index } => Cow::Borrowed(column(row, *index)?),
-        Kind::Param(number) if let Some(param) = params.get(*number) => Cow::Borrowed(param),
-        _ => Cow::Owned(value(expr)?),
-    })
+/// The value of a constant, a parameter or a column of the row.
+#[inline]
+fn given<'a>(expr: &'a Expr, (row, params): (&'a [Value], &'a [Value])) -> Option<&'a Value> {
+    match &expr.kind {
+        Kind::Const(value) => Some(value),
+        Kind::Column { level: 0, index } => row.get(*index),
+        Kind::Param(number) => params.get(*number),
+        _ => None,
+    }
 }
 
 /// Calls a function, and counts the work.
@@ -82,7 +79,22 @@ pub(crate) fn call(function: &Function, args: &[Value], environment: &Environmen
 /// # Errors
 /// Errors of functions and casts.
 pub fn eval(expr: &Expr, row: &[Value], context: Context<'_>) -> Result<Value> {
-    apply(expr, row, context, &|operand| eval(operand, row, context))
+    Evaluator { row, context }.eval(expr)
+}
+
+struct Evaluator<'a> {
+    row: &'a [Value],
+    context: Context<'a>,
+}
+
+impl Evaluator<'_> {
+    #[inline]
+    fn eval(&self, expr: &Expr) -> Result<Value> {
+        match given(expr, (self.row, self.context.params)) {
+            Some(value) => Ok(value.clone()),
+            None => apply(expr, self.row, &self.context, &|operand| self.eval(operand)),
+        }
+    }
 }
 
 /// Whether a filter rejects a row whatever its unloaded values are. An error is left to the filter's own evaluation.
@@ -105,7 +117,7 @@ pub fn eval_with(
     context: Context<'_>,
 ) -> Result<Value> {
     let rest = Cell::new(computed);
-    apply(expr, row, context, &|operand| match rest.get() {
+    apply(expr, row, &context, &|operand| match rest.get() {
         [(next, value), others @ ..] if std::ptr::eq(*next, operand) => {
             rest.set(others);
             Ok(value.clone())
@@ -123,37 +135,46 @@ pub fn eval_calling(
     context: Context<'_>,
     run: &dyn Fn(&RoutineCall, &[Value]) -> Result<Value>,
 ) -> Result<Value> {
-    let value = |operand: &Expr| eval_calling(operand, context, run);
-    match &expr.kind {
-        Kind::Subplan(subplan) if let SubplanKind::Routine(routine) = &subplan.what => {
-            let mut args = Vec::with_capacity(routine.args.len());
-            for arg in &routine.args {
-                args.push(value(arg)?);
-            }
-            run(routine, &args)
-        }
-        // As in the executor, an earlier NULL argument does not spare the call.
-        Kind::Call { args, .. } => {
-            let count = args.iter().rposition(Expr::needs_database).map_or(0, |last| last + 1);
-            let mut computed = Vec::with_capacity(count);
-            for arg in &args[..count] {
-                computed.push((arg, value(arg)?));
-            }
-            eval_with(expr, &computed, &[], context)
-        }
-        _ => apply(expr, &[], context, &value),
+    if let Some(value) = given(expr, (&[], context.params)) {
+        return Ok(value.clone());
     }
+    let evaluated = Cell::new(0);
+    let value = |operand: &Expr| {
+        evaluated.set(evaluated.get() + 1);
+        eval_calling(operand, context, run)
+    };
+    if let Kind::Subplan(subplan) = &expr.kind
+        && let SubplanKind::Routine(routine) = &subplan.what
+    {
+        let mut args = Vec::with_capacity(routine.args.len());
+        for arg in &routine.args {
+            args.push(value(arg)?);
+        }
+        return run(routine, &args);
+    }
+
+    let result = apply(expr, &[], &context, &value)?;
+    // As in the executor, an earlier NULL argument does not spare the call.
+    if let Kind::Call { args, .. } = &expr.kind
+        && let rest = &args[evaluated.get()..]
+        && let Some(last) = rest.iter().rposition(Expr::needs_database)
+    {
+        rest[..=last].iter().try_for_each(|arg| value(arg).map(drop))?;
+    }
+    Ok(result)
 }
 
 /// Evaluates the outermost node of an expression. It asks `value` for its operands from left to right.
-#[inline]
 fn apply(
     expr: &Expr,
     row: &[Value],
-    context: Context<'_>,
+    context: &Context<'_>,
     value: &impl Fn(&Expr) -> Result<Value>,
 ) -> Result<Value> {
-    let look = |expr| look(expr, (row, context.params), value);
+    let look = |expr| match given(expr, (row, context.params)) {
+        Some(given) => Ok(Cow::Borrowed(given)),
+        None => value(expr).map(Cow::Owned),
+    };
     Ok(match &expr.kind {
         Kind::Const(value) => value.clone(),
         Kind::Param(number) => context.params.get(*number).cloned().ok_or_else(|| {
@@ -175,6 +196,12 @@ fn apply(
             let right = value(right)?;
             if function.strict && right.is_null() {
                 return Ok(Value::Null);
+            }
+            if let (Value::Int(left), Value::Int(right)) = (&left, &right)
+                && args.iter().all(|arg| arg.ty.is_integer())
+                && let Some(number) = integers::arithmetic(function, *left, *right, expr.ty)
+            {
+                return spend(STEP).map(|()| Value::Int(number));
             }
             call(function, &[left, right], context.environment)?
         }

@@ -10,6 +10,19 @@ use trandb_sql_types::value::collation::CaseMapping;
 use trandb_sql_types::value::{Value, natural_type, size, to_text};
 use unicode_normalization::UnicodeNormalization;
 
+/// Up to `taken` characters that follow the first `skipped`.
+fn characters(text: &str, skipped: usize, taken: usize) -> Value {
+    fn after(text: &str, count: usize) -> &str {
+        let mut rest = text.chars();
+        if count > 0 {
+            rest.nth(count - 1);
+        }
+        rest.as_str()
+    }
+    let text = after(text, skipped);
+    Value::text(&text[..text.len() - after(text, taken).len()])
+}
+
 /// The characters from the 1-based position `start`. Positions before the first character select nothing.
 fn substring(text: &str, start: i64, length: Option<i64>) -> Result<Value> {
     if length.is_some_and(|length| length < 0) {
@@ -18,7 +31,7 @@ fn substring(text: &str, start: i64, length: Option<i64>) -> Result<Value> {
     let end = length.map_or(i64::MAX, |length| start.saturating_add(length));
     let skipped = start.max(1) - 1;
     let taken = end.saturating_sub(start.max(1)).max(0);
-    Ok(Value::text(text.chars().skip(skipped as usize).take(taken as usize).collect::<String>()))
+    Ok(characters(text, skipped as usize, taken as usize))
 }
 
 fn pad(args: &[Value], is_left: bool) -> Result<Value> {
@@ -57,7 +70,7 @@ fn ends(args: &[Value], is_left: bool) -> Result<Value> {
     let length = text.chars().count() as i64;
     let taken = if count < 0 { (length + count).max(0) } else { count.min(length) };
     let skipped = if is_left { 0 } else { length - taken };
-    Ok(Value::text(text.chars().skip(skipped as usize).take(taken as usize).collect::<String>()))
+    Ok(characters(text, skipped as usize, taken as usize))
 }
 
 /// Replaces a substring by another text.

@@ -78,7 +78,8 @@ impl Cached {
 #[derive(Default)]
 pub(super) struct PlanCache {
     generations: Mutex<Vec<Arc<Generation>>>,
-    by_id: Mutex<BTreeMap<usize, Vec<Arc<Cached>>>>,
+    /// By the ID of their statement.
+    by_id: Mutex<Vec<Vec<Arc<Cached>>>>,
 }
 
 impl PlanCache {
@@ -323,11 +324,13 @@ impl<'a> Activation<'a> {
         let (_, generation) = self.state.as_ref().expect("it was just brought up to date");
         let fits = |known: &Cached| known.fits(generation, &self.types);
         let mut plans = self.code.plans.by_id.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some(known) = plans.get(&sql.id).into_iter().flatten().find(|known| fits(known)) {
+        if let Some(known) = plans.get(sql.id).into_iter().flatten().find(|known| fits(known)) {
             return known.clone();
         }
 
-        let variants = plans.entry(sql.id).or_default();
+        let count = plans.len().max(sql.id + 1);
+        plans.resize_with(count, Vec::new);
+        let variants = &mut plans[sql.id];
         variants.retain(|known| known.generation.catalog.ptr_eq(&generation.catalog));
         find_or_add(variants, fits, || Cached {
             generation: generation.clone(),

@@ -15,11 +15,21 @@ struct TypeInfo {
 
 macro_rules! types {
     ($($ty:ident $(($id:literal))? $oid:literal $array:literal $size:literal $category:literal $names:expr;)*) => {
-        const FACTS: &[TypeInfo] = &[$(TypeInfo {
+        static FACTS: &[TypeInfo] = &[$(TypeInfo {
             ty: Type::$ty $(($id))?, oid: $oid, array_oid: $array, size: $size, category: $category, names: &$names,
         },)*];
         /// The array type of each element type.
         const ARRAYS: &[(Type, Type)] = &[$((Type::$ty $(($id))?, Type::Array(&Type::$ty $(($id))?)),)*];
+
+        impl Type {
+            #[inline]
+            fn facts(self) -> Option<&'static TypeInfo> {
+                match self {
+                    $(Self::$ty $(($id))? => Some(const { &FACTS[POSITIONS[$oid] as usize] }),)*
+                    _ => None,
+                }
+            }
+        }
     };
 }
 
@@ -131,6 +141,16 @@ types! {
     Unsupported(4601) 4601 0 -1 'Z' ["pg_brin_minmax_multi_summary"];
 }
 
+/// The position in [`FACTS`] of each OID. Every row that is read or written asks for the types of its columns.
+static POSITIONS: [u8; FIRST_USER_OID as usize] = {
+    let (mut positions, mut position) = ([u8::MAX; FIRST_USER_OID as usize], 0);
+    while position < FACTS.len() {
+        positions[FACTS[position].oid as usize] = position as u8;
+        position += 1;
+    }
+    positions
+};
+
 /// The OIDs of the types above that cluster version 10 has, sorted. The list is frozen, so a new type is gated by default.
 const VERSION_10: &[u32] = &[
     16, 17, 18, 19, 20, 21, 22, 23, 24, 25, 26, 27, 28, 30, 114, 600, 650, 700, 701, 705, 829, 869, 1033,
@@ -144,10 +164,6 @@ impl Type {
     pub fn needs_version_11(self) -> bool {
         let facts = self.element().unwrap_or(self).facts();
         facts.is_some_and(|facts| VERSION_10.binary_search(&facts.oid).is_err())
-    }
-
-    fn facts(self) -> Option<&'static TypeInfo> {
-        FACTS.iter().find(|facts| facts.ty == self)
     }
 
     /// The OIDs and name of an enum, composite or range type.
@@ -189,15 +205,6 @@ impl Type {
 
     /// The built-in type with this OID. The catalog resolves user-defined types.
     pub fn of_oid(oid: u32) -> Option<Self> {
-        // Every row that is read or written asks for the types of its columns.
-        static POSITIONS: [u8; FIRST_USER_OID as usize] = {
-            let (mut positions, mut position) = ([u8::MAX; FIRST_USER_OID as usize], 0);
-            while position < FACTS.len() {
-                positions[FACTS[position].oid as usize] = position as u8;
-                position += 1;
-            }
-            positions
-        };
         if let Some(facts) =
             POSITIONS.get(oid as usize).and_then(|position| FACTS.get(usize::from(*position)))
         {

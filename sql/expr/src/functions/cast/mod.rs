@@ -12,7 +12,7 @@ pub use rules::{CastKind, can_cast};
 
 use super::arithmetic::out_of_range;
 use super::{Environment, bits, names};
-use trandb_sql_types::budget::reserve;
+use trandb_sql_types::budget::{STEP, reserve, spend};
 use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::value::OutputStyle;
@@ -37,15 +37,14 @@ pub fn cast(
     if value.is_null() && modifier.domain().is_none() {
         return Ok(value);
     }
-    // Most casts in keys and assignments only check the range of an integer.
-    if let Value::Int(number) = value
-        && from.is_integer()
-        && to.is_integer()
+    // Most casts are between numbers, and these need no checks of size or domains.
+    if matches!(value, Value::Int(_) | Value::Float(_))
+        && from.is_number()
+        && to.is_number()
         && modifier == Modifier::NONE
-        && let (least, greatest) = bounds(to)
-        && (least..=greatest).contains(&number)
     {
-        return Ok(value);
+        spend(STEP)?;
+        return if from == to { Ok(value) } else { convert_number(value, from, to) };
     }
     reserve(value.weight())?;
 
@@ -97,13 +96,6 @@ fn convert(value: Value, from: Type, to: Type, environment: Option<&Environment>
         (Value::Int(number), Type::Int4) if from.is_object_number() => Value::Int((number as i32).into()),
         (Value::Range(ranges), Type::Multirange(_)) => Value::Multirange(ranges),
         (Value::Int(number), Type::Xid) => Value::Int((number as u32).into()),
-        (Value::Numeric(number), to) if to.is_integer() && !number.is_finite() => {
-            let what = if number.is_nan() { "NaN" } else { "infinity" };
-            return Err(SqlError::new(
-                state::FEATURE_NOT_SUPPORTED,
-                format!("cannot convert {what} to {to}"),
-            ));
-        }
         (value, to) if to.is_text() || to == Type::Unknown => match (&value, from) {
             (Value::Text(_), _) if !matches!(to, Type::Name | Type::OneChar | Type::Char) => value,
             (Value::Bool(value), _) => Value::text(if *value { "true" } else { "false" }),
@@ -123,37 +115,10 @@ fn convert(value: Value, from: Type, to: Type, environment: Option<&Environment>
             convert(from_text(&text, names)?, names, to, environment)?
         }
         (Value::Text(text), to) => from_text(&text, to)?,
-        (Value::Int(number), to) if to.is_integer() || to.is_object_number() => {
-            let (least, greatest) = bounds(to);
-            if !(least..=greatest).contains(&number) {
-                return Err(out_of_range(to));
-            }
-            Value::Int(number)
+        (number @ (Value::Int(_) | Value::Float(_) | Value::Numeric(_)), to) => {
+            convert_number(number, from, to)?
         }
-        (Value::Int(number), Type::Numeric) => Value::numeric(number.into()),
-        (Value::Int(number), Type::Float8) => Value::Float(number as f64),
-        (Value::Int(number), Type::Float4) => Value::Float(f64::from(number as f32)),
-        (Value::Int(number), Type::Bool) => Value::Bool(number != 0),
         (Value::Bool(value), Type::Int4) => Value::Int(value.into()),
-        (Value::Numeric(number), to) if to.is_integer() => whole(number.to_i64(), to)?,
-        (Value::Numeric(number), Type::Float4 | Type::Float8) => match number.to_f64() {
-            float if float.is_infinite() && number.is_finite() => return Err(out_of_range(to)),
-            float if to == Type::Float4 => single(float)?,
-            float => Value::Float(float),
-        },
-        // Unlike `numeric`, floats round half to even.
-        (Value::Float(number), to) if to.is_integer() => {
-            let rounded = number.round_ties_even();
-            let fits = (-9.223_372_036_854_776e18..9.223_372_036_854_776e18).contains(&rounded);
-            whole(fits.then_some(rounded as i64), to)?
-        }
-        (Value::Float(number), Type::Numeric) => {
-            let digits = if from == Type::Float4 { 6 } else { 15 };
-            let exact = Decimal::from_f64(number, digits);
-            Value::numeric(exact.ok_or_else(|| SqlError::unsupported("the numeric value NaN or infinity"))?)
-        }
-        (Value::Float(number), Type::Float4) => single(number)?,
-        (value @ Value::Float(_), Type::Float8) => value,
         (Value::Date(days), Type::Timestamp | Type::Timestamptz) => match days {
             i32::MAX => Value::Timestamp(i64::MAX),
             i32::MIN => Value::Timestamp(i64::MIN),
@@ -198,11 +163,56 @@ fn convert(value: Value, from: Type, to: Type, environment: Option<&Environment>
             let (from, to) = (from.element().unwrap_or(Type::Text), to.element().unwrap_or(Type::Text));
             array.map(|element| convert(element.clone(), from, to, environment))?.into()
         }
-        (_, to) => {
-            let message = format!("cannot cast type {from} to {to}");
-            return Err(SqlError::new(state::CANNOT_COERCE, message));
-        }
+        (_, to) => return Err(cannot_cast(from, to)),
     })
+}
+
+#[inline]
+fn convert_number(value: Value, from: Type, to: Type) -> Result<Value> {
+    Ok(match (value, to) {
+        (Value::Int(number), to) if to.is_integer() || to.is_object_number() => {
+            let (least, greatest) = bounds(to);
+            if !(least..=greatest).contains(&number) {
+                return Err(out_of_range(to));
+            }
+            Value::Int(number)
+        }
+        (Value::Int(number), Type::Numeric) => Value::numeric(number.into()),
+        (Value::Int(number), Type::Float8) => Value::Float(number as f64),
+        (Value::Int(number), Type::Float4) => Value::Float(f64::from(number as f32)),
+        (Value::Int(number), Type::Bool) => Value::Bool(number != 0),
+        (Value::Numeric(number), to) if to.is_integer() && !number.is_finite() => {
+            let what = if number.is_nan() { "NaN" } else { "infinity" };
+            return Err(SqlError::new(
+                state::FEATURE_NOT_SUPPORTED,
+                format!("cannot convert {what} to {to}"),
+            ));
+        }
+        (Value::Numeric(number), to) if to.is_integer() => whole(number.to_i64(), to)?,
+        (Value::Numeric(number), Type::Float4 | Type::Float8) => match number.to_f64() {
+            float if float.is_infinite() && number.is_finite() => return Err(out_of_range(to)),
+            float if to == Type::Float4 => single(float)?,
+            float => Value::Float(float),
+        },
+        // Unlike `numeric`, floats round half to even.
+        (Value::Float(number), to) if to.is_integer() => {
+            let rounded = number.round_ties_even();
+            let fits = (-9.223_372_036_854_776e18..9.223_372_036_854_776e18).contains(&rounded);
+            whole(fits.then_some(rounded as i64), to)?
+        }
+        (Value::Float(number), Type::Numeric) => {
+            let digits = if from == Type::Float4 { 6 } else { 15 };
+            let exact = Decimal::from_f64(number, digits);
+            Value::numeric(exact.ok_or_else(|| SqlError::unsupported("the numeric value NaN or infinity"))?)
+        }
+        (Value::Float(number), Type::Float4) => single(number)?,
+        (value @ Value::Float(_), Type::Float8) => value,
+        (_, to) => return Err(cannot_cast(from, to)),
+    })
+}
+
+fn cannot_cast(from: Type, to: Type) -> SqlError {
+    SqlError::new(state::CANNOT_COERCE, format!("cannot cast type {from} to {to}"))
 }
 
 /// Prepares a value for output: replaces each `regclass` and the like, also in arrays and records, by the object's name.
@@ -249,9 +259,7 @@ fn convert_record(
     if fields.len() != targets.len() {
         let detail =
             format!("Input has too {} columns.", if fields.len() < targets.len() { "few" } else { "many" });
-        return Err(
-            SqlError::new(state::CANNOT_COERCE, format!("cannot cast type {from} to {to}")).detail(detail)
-        );
+        return Err(cannot_cast(from, to).detail(detail));
     }
 
     let converted = typed_fields(fields, from).zip(targets.iter()).map(|((value, from), target)| {
