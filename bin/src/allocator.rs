@@ -138,6 +138,26 @@ mod tests {
     }
 
     #[test]
+    fn reallocation_keeps_contents_and_alignment_on_both_sides_of_the_limit() {
+        let sizes = [1, 100, COPIED_BYTES_MAX - 1, COPIED_BYTES_MAX, COPIED_BYTES_MAX + 1];
+        for (from, to) in sizes.into_iter().flat_map(|from| sizes.map(|to| (from, to))) {
+            for align in [1, 256] {
+                let layout = |size| Layout::from_size_align(size, align).expect("is valid");
+                let contents = Vec::from_iter((0..from).map(|at| (at + to + align) as u8));
+                // SAFETY: each block is used within its size, and is released with its layout.
+                unsafe {
+                    let old = ALLOCATOR.alloc(layout(from));
+                    ptr::copy_nonoverlapping(contents.as_ptr(), old, from);
+                    let new = ALLOCATOR.realloc(old, layout(from), to);
+                    assert!(new.addr().is_multiple_of(align), "{from} to {to}");
+                    assert_eq!(std::slice::from_raw_parts(new, from.min(to)), &contents[..from.min(to)]);
+                    ALLOCATOR.dealloc(new, layout(to));
+                }
+            }
+        }
+    }
+
+    #[test]
     fn jemalloc_options_are_applied() {
         let mut decay_ms = 0_isize;
         // SAFETY: `opt.dirty_decay_ms` is an `ssize_t`, and is only read.
