@@ -6,8 +6,10 @@ use super::{KEY, cli, file, listed, refused, single_node};
 use crate::harness::{Cluster, Ports, eventually};
 use std::path::Path;
 
+/// The number of complete manifests. One that is being written also has a temporary name, which contains `#`.
 fn manifests(directory: &Path) -> usize {
-    std::fs::read_dir(directory.join("manifests")).map_or(0, Iterator::count)
+    let files = std::fs::read_dir(directory.join("manifests")).into_iter().flatten().flatten();
+    files.filter(|file| !file.file_name().to_string_lossy().contains('#')).count()
 }
 
 #[track_caller]
