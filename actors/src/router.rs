@@ -321,12 +321,12 @@ impl RouterState {
 
     /// Publishes without waking subscribers. Applied indexes and loads are read on demand, and no task waits for them.
     fn publish_quietly(&self) {
-        self.context.routes.replace(self.routes.clone(), false);
+        self.context.publish_routes(self.routes.clone(), false);
     }
 
     fn publish(&mut self) {
         self.routes.changes += 1;
-        self.context.routes.replace(self.routes.clone(), true);
+        self.context.publish_routes(self.routes.clone(), true);
     }
 
     fn gossip(&mut self) {

@@ -127,10 +127,14 @@ fn thread_cpu_time() -> Duration {
 }
 
 fn thread_cpu_time_at_most(now: Instant, age_max: Duration) -> Duration {
-    let recent = CPU_READING.get().filter(|(at, _)| *at <= now && now - *at < age_max);
-    let (at, time) = recent.unwrap_or_else(|| (now, thread_cpu_time()));
-    CPU_READING.set(Some((at, time)));
-    time + (now - at)
+    if let Some((at, time)) = CPU_READING.get()
+        && let Some(age) = now.checked_duration_since(at).filter(|age| *age < age_max)
+    {
+        return time + age;
+    }
+    let time = thread_cpu_time();
+    CPU_READING.set(Some((now, time)));
+    time
 }
 
 /// As many polls of sustained work run at once as there are workers.

@@ -86,9 +86,10 @@ pub(crate) use version::VersionFence;
 use crate::mailboxes::RouterMessage;
 use arc_swap::ArcSwapOption;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 use tokio::sync::watch;
+use trandb_cluster::access::Rules;
 use trandb_cluster::health::Unfit;
 use trandb_cluster::raft::GroupMessage;
 use trandb_cluster::switchover::WriteFence;
@@ -137,6 +138,8 @@ pub(crate) struct NodeContext {
     pub(crate) expected_system: Arc<ArcSwapOption<ExpectedSystem>>,
     /// The routes that the router last published.
     pub(crate) routes: Published<Routes>,
+    /// The address of their rules. See [`Self::has_rules`].
+    pub(crate) rules_address: AtomicUsize,
     pub(crate) time: NodeTime,
     pub(crate) disk: NodeDisk,
     pub(crate) replicas: LocalReplicas,
@@ -282,6 +285,19 @@ impl NodeContext {
 
     pub(crate) fn has_other_nodes(&self) -> bool {
         self.hub.has_peer_besides(self.node)
+    }
+
+    /// Replaces the routes. Subscribers are woken only if they are news.
+    pub(crate) fn publish_routes(&self, routes: Routes, is_news: bool) {
+        // This comes first, so that whoever has seen the new routes finds the old rules outdated.
+        self.rules_address.store(Arc::as_ptr(routes.table.rules()).addr(), Ordering::SeqCst);
+        self.routes.replace(routes, is_news);
+    }
+
+    /// Whether the routes have these very rules. Every statement asks, and borrowing the routes costs several times as much.
+    #[inline]
+    pub(crate) fn has_rules(&self, rules: &Rules) -> bool {
+        self.rules_address.load(Ordering::SeqCst) == std::ptr::from_ref(rules).addr()
     }
 
     /// The leader of a group, as far as this node knows.

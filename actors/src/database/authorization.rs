@@ -68,10 +68,9 @@ impl Authorization for Database {
     }
 
     fn are_rules_current(&self, known: &Rules, signed: Option<SignedIn>, user: Option<UserId>) -> bool {
-        let routes = self.kv.context.routes.borrow();
-        let rules = routes.table.rules();
-        known.has_access_of(rules)
-            && signed.and_then(|signed| rules.user(signed, self.kv.context.time.clock.now_ms())) == user
+        let context = &self.kv.context;
+        context.has_rules(known)
+            && signed.and_then(|signed| known.user(signed, context.time.clock.now_ms())) == user
     }
 
     fn is_read_only(&self) -> bool {

@@ -132,7 +132,7 @@ impl KeyValue for Database {
         begin: BeginOptions,
         context: RequestContext,
     ) -> BoxFuture<'_, Result<Box<dyn Transaction>, Error>> {
-        Box::pin(async move { Txns::of(&self.kv).begin_for_session(begin, &context).await })
+        trandb_api::boxed(|| async move { Txns::of(&self.kv).begin_for_session(begin, &context).await })
     }
 
     fn ingest(

@@ -4,12 +4,12 @@
 //! inputs gather ──▶ a round: each partition concerned takes a turn ──▶ one batch for the log ──▶ the next round
 //! ```
 //!
-//! A round begins once all runnable tasks have run. So rounds grow with the load, and an idle node adds no delay. Rounds do not wait for
-//! the log either: during a sync, the log combines the batches of several rounds into its next write.
+//! A round begins once all runnable tasks have run, and at once for a lone client. So rounds grow with the load. Rounds do not wait for
+//! the log: during a sync, the log combines the batches of several rounds into its next write.
 
 use crate::mailboxes::{LocalPartition, PartitionMessage, WaitingCaller};
 use ractor::{ActorRef, ActorStatus};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use tokio::sync::Notify;
 use trandb_replica::{BatchingPolicy, Input};
@@ -18,6 +18,9 @@ use trandb_runtime::wal::{Done, Record};
 
 /// The maximum size of one log batch.
 const BATCH_BYTES_MAX: usize = 1 << 20;
+
+/// After so many writes to the log without a sign of concurrent work, rounds begin at once.
+const SOLITARY_WRITES: usize = 4;
 
 /// The inputs that wait for a partition's next turn.
 pub(crate) struct InputQueue {
@@ -94,6 +97,10 @@ struct Shared {
     state: Mutex<State>,
     /// Signals that a round may begin.
     news: Notify,
+    /// The batches that the log has yet to complete.
+    unsynced: Arc<AtomicUsize>,
+    /// The batches since two last overlapped, or a round had several inputs.
+    solitary: AtomicUsize,
 }
 
 #[derive(Default)]
@@ -118,16 +125,22 @@ impl State {
 impl Turns {
     /// Creates a scheduler that writes to `log`. No round starts without [`Self::run`].
     pub(crate) fn new(log: Arc<dyn LogSink>) -> Self {
-        Self(Arc::new(Shared { log, state: Mutex::default(), news: Notify::new() }))
+        let (unsynced, solitary) = Default::default();
+        Self(Arc::new(Shared { log, state: Mutex::default(), news: Notify::new(), unsynced, solitary }))
     }
 
     /// Starts each round. It never returns.
     pub(crate) async fn run(self) {
         loop {
             self.0.news.notified().await;
-            // Lets all readable sockets contribute to this round.
-            tokio::task::yield_now().await;
+            // This lets all readable sockets contribute to the round. It also wakes an idle worker, which a lone client need not pay for.
+            if !self.has_lone_client() {
+                tokio::task::yield_now().await;
+            }
             let round = self.state().next_round();
+            if !matches!(&round[..], [only] if only.waiting().inputs.len() <= 1) {
+                self.0.solitary.store(0, Ordering::Relaxed);
+            }
             for input_queue in round {
                 // If the partition has stopped, the dropped message ends its turn.
                 let _ =
@@ -136,12 +149,19 @@ impl Turns {
         }
     }
 
+    fn has_lone_client(&self) -> bool {
+        self.0.solitary.load(Ordering::Relaxed) >= SOLITARY_WRITES
+    }
+
     /// Schedules a turn for a partition.
     pub(crate) fn want(&self, input_queue: &Arc<InputQueue>) {
         if !input_queue.is_scheduled.swap(true, Ordering::AcqRel) {
             let mut state = self.state();
             state.waiting.push(input_queue.clone());
-            if state.waiting.len() == 1 && state.running == 0 {
+            let is_first = state.waiting.len() == 1 && state.running == 0;
+            // The woken thread often preempts this one, and must not find the lock taken.
+            drop(state);
+            if is_first {
                 self.0.news.notify_one();
             }
         }
@@ -165,9 +185,15 @@ impl Turns {
                 dones.push((more.len(), done));
                 records.extend(more);
             }
+            match self.0.unsynced.fetch_add(1, Ordering::Relaxed) {
+                0 => _ = self.0.solitary.fetch_add(1, Ordering::Relaxed),
+                _ => self.0.solitary.store(0, Ordering::Relaxed),
+            }
+            let unsynced = self.0.unsynced.clone();
             self.0.log.submit(
                 records,
                 Box::new(move |written| {
+                    unsynced.fetch_sub(1, Ordering::Relaxed);
                     let mut locations = written.map(Vec::into_iter);
                     for (records, done) in dones {
                         done(match &mut locations {
@@ -213,7 +239,9 @@ impl Drop for Turn {
             return;
         }
         self.0.flush(&mut state);
-        if !state.waiting.is_empty() {
+        let has_more = !state.waiting.is_empty();
+        drop(state);
+        if has_more {
             self.0.0.news.notify_one();
         }
     }
@@ -308,5 +336,27 @@ mod tests {
         done(Ok(Vec::new()));
         drop(second_turns.recv().await.expect("a turn to hear of it"));
         assert!(matches!(second.begin()[..], [Input::Synced(7)]));
+    }
+
+    #[tokio::test]
+    async fn overlapping_writes_and_shared_rounds_reveal_other_clients() {
+        let (submit, mut submitted) = unbounded_channel();
+        let turns = Turns::new(Arc::new(Log(submit)));
+        tokio::spawn(turns.clone().run());
+        let mut write_together = |count| {
+            (0..count).for_each(|_| turns.submit(vec![record(1)], Box::new(|_| ())));
+            (0..count).for_each(|_| submitted.try_recv().expect("a batch").1(Ok(Vec::new())));
+            turns.has_lone_client()
+        };
+        let lone = [1, 1, 1, 1, 2, 1, 1, 1, 1].map(&mut write_together);
+        assert_eq!(lone, [false, false, false, true, false, false, false, false, true]);
+
+        let (input_queue, mut taken) = input_queue().await;
+        for inputs in [1, 2] {
+            (0..inputs).for_each(|number| turns.enqueue(&input_queue, Input::Synced(number)));
+            let _turn = taken.recv().await.expect("a turn");
+            assert_eq!((input_queue.begin().len() as u64, turns.has_lone_client()), (inputs, inputs == 1));
+            assert!(!input_queue.end_turn(BatchingPolicy::default()));
+        }
     }
 }

@@ -128,6 +128,7 @@ impl Starting {
             system: Published::default(),
             expected_system: Arc::new(ArcSwapOption::new(view.expected)),
             routes: Published::default(),
+            rules_address: Default::default(),
             transactions: Transactions::default(),
             feeds: Default::default(),
             resolver: &Resolver,

@@ -13,6 +13,7 @@ use futures_util::stream::StreamExt;
 use std::sync::Arc;
 use tokio::time::Instant;
 use tracing::Span;
+use trandb_api::boxed;
 use trandb_backend::RequestContext;
 use trandb_cluster::txn::commit::{Call, Effect, Failure, Phase};
 use trandb_cluster::txn::{AbortCause, Commit, Conflict, Coordinator, Plan, Prepare, TxnApplied, TxnStep};
@@ -387,7 +388,7 @@ impl Run {
             }
             _ => call.step,
         };
-        self.calls.push(Box::pin(async move {
+        self.calls.push(boxed(|| async move {
             if at > Instant::now() {
                 metrics::counter!("trandb_txn_retries_total", "kind" => "step").increment(1);
                 tokio::time::sleep_until(at).await;

@@ -15,22 +15,18 @@ impl Txns<'_> {
     pub(super) fn plan(self, core: &Coordinator, is_sql: bool) -> Result<Plan, Error> {
         let routes = self.context.routes.borrow().clone();
         let map = routes.table.map();
-        let (last, has_dropped) = (Cell::new(None), Cell::new(false));
-        // Returns the partition of the key's keyspace, if that has only one.
+        let (last, has_dropped, mut partition_of) = (Cell::new(None), Cell::new(false), map.locator());
         let note = |key: &EncodedKey| {
             let keyspace = key.home().keyspace();
-            let only = last.get().filter(|(known, _)| *known == keyspace).map_or_else(
-                || {
-                    has_dropped.set(has_dropped.get() || !routes.table.has_keyspace(keyspace));
-                    map.only_partition_of(keyspace)
-                },
-                |(_, only)| only,
-            );
-            last.set(Some((keyspace, only)));
-            only
+            if last.replace(Some(keyspace)) != Some(keyspace) && !routes.table.has_keyspace(keyspace) {
+                has_dropped.set(true);
+            }
         };
         let plan = core.plan(
-            |key| note(key).or_else(|| map.partition_of(key)),
+            |key| {
+                note(key);
+                partition_of(key)
+            },
             |start, end| {
                 note(start);
                 map.partitions_in(start, end)

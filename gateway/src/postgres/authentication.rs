@@ -117,7 +117,7 @@ async fn continue_sasl(wire: &mut Wire, challenge: &str) -> Result<bytes::Bytes,
 
 async fn prompt_client(wire: &mut Wire, request: &Authentication) -> Result<PasswordMessageFamily, End> {
     wire.output.push(request);
-    match wire.next().await? {
+    match wire.next_in_startup().await? {
         // psql disconnects here to prompt for the password, and connects again.
         None | Some(Message::Terminate(_)) => Err(End::DISCONNECTED),
         Some(Message::PasswordMessageFamily(message)) => Ok(message),

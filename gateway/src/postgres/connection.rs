@@ -1,8 +1,9 @@
 //! The message loop of one connection.
 
+use super::extended;
+use super::request::{Request, function_call};
 use super::startup::{Origin, begin};
 use super::wire::{Wire, violation};
-use super::{extended, function_call};
 use crate::connection::Closed;
 use pgwire::messages::PgWireFrontendMessage as Message;
 use pgwire::messages::startup::ParameterStatus;
@@ -46,43 +47,56 @@ async fn run(
 }
 
 async fn handle_messages(wire: &mut Wire, session: &mut ClientSession) -> Result<(), End> {
-    while let Some(message) = next(wire, session).await? {
-        match message {
-            Message::Query(_) if session.is_skipping() => {}
-            Message::Query(_) if let Some(body) = wire.function_call.take() => {
-                match function_call::decode(body) {
+    loop {
+        // The messages of a batch arrive together.
+        let request = match wire.received()? {
+            Some(request) => request,
+            None => next(wire, session).await?.ok_or(End::DISCONNECTED)?,
+        };
+        match request {
+            Request::Sync => {
+                session.sync(wire).await?;
+                ready(wire, session);
+                wire.send().await?;
+            }
+            Request::Other(message) => match *message {
+                Message::Terminate(_) => return Ok(()),
+                // The remainder of a failed `COPY`.
+                Message::CopyData(_) | Message::CopyDone(_) | Message::CopyFail(_) => {}
+                Message::Query(_) if session.is_skipping() => {}
+                Message::Query(query) => {
+                    simple_query(wire, session, &query.query).await?;
+                    ready(wire, session);
+                }
+                message if !message.is_extended_query() => return Err(violation("unexpected message type")),
+                _ if session.is_skipping() => {}
+                message => extended::handle(message, wire, session).await?,
+            },
+            _ if session.is_skipping() => {}
+            Request::Bind(body) => extended::bind(&body, wire, session).await?,
+            Request::DescribeUnnamedPortal => {
+                if let Err(error) = extended::describe_portal("", wire, session) {
+                    session.fail(wire, error).await?;
+                }
+            }
+            Request::ExecuteUnnamedPortal => {
+                let is_last = wire.is_sync_next();
+                session.execute(wire, "", None, is_last).await?;
+            }
+            Request::FunctionCall(body) => {
+                match function_call(&body) {
                     Ok(call) => session.call_function(wire, call).await?,
                     Err(error) => session.fail(wire, error).await?,
                 }
                 session.sync(wire).await?;
                 ready(wire, session);
             }
-            Message::Query(query) => {
-                simple_query(wire, session, &query.query).await?;
-                ready(wire, session);
-            }
-            Message::Sync(_) => {
-                session.sync(wire).await?;
-                ready(wire, session);
-                wire.send().await?;
-            }
-            Message::Terminate(_) => break,
-            // The remainder of a failed `COPY`.
-            Message::CopyData(_) | Message::CopyDone(_) | Message::CopyFail(_) => {}
-            message if !message.is_extended_query() => return Err(violation("unexpected message type")),
-            _ if session.is_skipping() => {}
-            message => extended::handle(message, wire, session).await?,
         }
     }
-    Ok(())
 }
 
-/// The next message. A client that listens receives its notifications meanwhile.
-async fn next(wire: &mut Wire, session: &mut ClientSession) -> Result<Option<Message>, End> {
-    // The messages of a batch arrive together.
-    if let Some(message) = wire.has_input().then(|| wire.received()).transpose()?.flatten() {
-        return Ok(Some(message));
-    }
+/// Waits for the next message. A client that listens receives its notifications meanwhile.
+async fn next(wire: &mut Wire, session: &mut ClientSession) -> Result<Option<Request>, End> {
     wire.interrupts.set_in_transaction(session.is_in_transaction());
     if !session.is_listening() {
         return session.wait(wire.next()).await;

@@ -1,16 +1,17 @@
 //! The messages of the extended query protocol, other than Sync.
 
-use super::output::format_of;
+use super::request::Bind;
 use super::wire::Wire;
+use bytes::Bytes;
 use pgwire::messages::PgWireFrontendMessage as Message;
 use pgwire::messages::data::NoData;
 use pgwire::messages::extendedquery::{
-    Bind, BindComplete, Close, CloseComplete, Describe, Parse, ParseComplete, TARGET_TYPE_BYTE_PORTAL,
+    BindComplete, Close, CloseComplete, Describe, Parse, ParseComplete, TARGET_TYPE_BYTE_PORTAL,
     TARGET_TYPE_BYTE_STATEMENT,
 };
-use trandb_sql::value::Value;
+use trandb_sql::bind::Field;
 use trandb_sql::{Result, SqlError, state};
-use trandb_sql_service::session::{Binding, ClientSession, End, Parameter};
+use trandb_sql_service::session::{ClientSession, End};
 
 pub(super) async fn handle(
     message: Message,
@@ -19,7 +20,6 @@ pub(super) async fn handle(
 ) -> Result<(), End> {
     let error = match message {
         Message::Parse(message) => return parse(message, wire, session).await,
-        Message::Bind(message) => return bind(message, wire, session).await,
         Message::Describe(Describe { target_type, .. }) | Message::Close(Close { target_type, .. })
             if !matches!(target_type, TARGET_TYPE_BYTE_STATEMENT | TARGET_TYPE_BYTE_PORTAL) =>
         {
@@ -68,40 +68,14 @@ async fn parse(parse: Parse, wire: &mut Wire, session: &mut ClientSession) -> Re
     Ok(())
 }
 
-/// The session checks the number of result formats, because it knows the columns.
-fn check_formats(bind: &Bind) -> Result<()> {
-    let (formats, parameters) = (bind.parameter_format_codes.len(), bind.parameters.len());
-    if formats > 1 && formats != parameters {
-        let message = format!("bind message has {formats} parameter formats but {parameters} parameters");
-        return Err(SqlError::new(state::PROTOCOL_VIOLATION, message));
-    }
-    let used = &bind.parameter_format_codes[..formats.min(parameters)];
-    match used.iter().chain(&bind.result_column_format_codes).find(|code| !matches!(code, 0 | 1)) {
-        Some(code) => {
-            Err(SqlError::new(state::INVALID_PARAMETER_VALUE, format!("unsupported format code: {code}")))
-        }
-        None => Ok(()),
-    }
-}
-
-async fn bind(bind: Bind, wire: &mut Wire, session: &mut ClientSession) -> Result<(), End> {
-    if let Err(error) = check_formats(&bind) {
-        return session.fail(wire, error).await;
-    }
-
-    let parameter = |(at, bytes)| match bytes {
-        None => Parameter::Value(Value::Null),
-        Some(bytes) if format_of(&bind.parameter_format_codes, at) == 1 => Parameter::Binary(bytes),
-        Some(bytes) => Parameter::Text(bytes),
+pub(super) async fn bind(body: &Bytes, wire: &mut Wire, session: &mut ClientSession) -> Result<(), End> {
+    let Some(mut bind) = Bind::decode(body) else {
+        return session.fail(wire, SqlError::new(state::PROTOCOL_VIOLATION, "invalid bind message")).await;
     };
-    let binding = Binding {
-        portal: bind.portal_name.unwrap_or_default(),
-        statement: bind.statement_name.unwrap_or_default(),
-        parameters: bind.parameters.into_iter().enumerate().map(parameter).collect(),
-        format_codes: bind.result_column_format_codes,
-    };
-
-    session.bind(wire, binding).await?;
+    match bind.binding() {
+        Ok(binding) => session.bind(wire, binding).await?,
+        Err(error) => session.fail(wire, error).await?,
+    }
     if !session.is_skipping() {
         wire.output.push(&BindComplete::new());
     }
@@ -110,22 +84,28 @@ async fn bind(bind: Bind, wire: &mut Wire, session: &mut ClientSession) -> Resul
 
 fn describe(describe: Describe, wire: &mut Wire, session: &ClientSession) -> Result<()> {
     let name = describe.name.unwrap_or_default();
-    let prepared;
-    let columns = if describe.target_type == TARGET_TYPE_BYTE_STATEMENT {
-        prepared = session.statement(&name)?;
-        let base_types = || prepared.params.iter().map(|ty| ty.oid()).collect();
-        wire.output.parameter_types(if wire.is_native {
-            base_types()
-        } else {
-            prepared.parameter_oids().collect()
-        });
-        prepared.fields.as_deref().map(|fields| (fields, &[][..]))
+    if describe.target_type != TARGET_TYPE_BYTE_STATEMENT {
+        return describe_portal(&name, wire, session);
+    }
+    let prepared = session.statement(&name)?;
+    let base_types = || prepared.params.iter().map(|ty| ty.oid()).collect();
+    wire.output.parameter_types(if wire.is_native {
+        base_types()
     } else {
-        session.describe_portal(&name)?.map(|format| (format.fields, format.codes))
-    };
+        prepared.parameter_oids().collect()
+    });
+    describe_columns(prepared.fields.as_deref().map(|fields| (fields, &[][..])), wire);
+    Ok(())
+}
+
+pub(super) fn describe_portal(name: &str, wire: &mut Wire, session: &ClientSession) -> Result<()> {
+    describe_columns(session.describe_portal(name)?.map(|format| (format.fields, format.codes)), wire);
+    Ok(())
+}
+
+fn describe_columns(columns: Option<(&[Field], &[i16])>, wire: &mut Wire) {
     match columns {
         Some((fields, formats)) => wire.output.columns(fields, formats),
         None => wire.output.push(&NoData::new()),
     }
-    Ok(())
 }

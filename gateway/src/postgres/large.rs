@@ -1,6 +1,7 @@
 //! Bounds the memory of large messages. `COPY` data is passed on in pieces, whatever the size of its messages. Any other large message
 //! waits for the node's memory before it is read. If there is none in time, or it exceeds the limit, it is discarded and its statement fails.
 
+use super::request::HEADER_BYTES;
 use crate::listen::BoxedStream;
 use crate::options::MEMORY_WAIT;
 use bytes::{Buf, BufMut, BytesMut};
@@ -19,9 +20,6 @@ use trandb_sql_service::session::End;
 
 /// A longer message, other than `COPY` data, fails with `54000`.
 const MESSAGE_BYTES_MAX: usize = 64 << 20;
-
-/// The type and the length.
-const HEADER_BYTES: usize = 5;
 
 /// The capacity that is reserved before a read if little is free.
 const READ_BYTES: usize = 8 << 10;

@@ -5,9 +5,9 @@
 mod authentication;
 mod connection;
 mod extended;
-mod function_call;
 mod large;
 mod output;
+mod request;
 mod results;
 mod startup;
 mod wire;

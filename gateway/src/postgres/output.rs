@@ -102,8 +102,7 @@ impl Output {
     /// Starts a message that has text in the client's encoding, which pgwire cannot write. Returns where it starts.
     fn start(&mut self, kind: u8) -> usize {
         let start = self.buffer.len();
-        self.buffer.put_u8(kind);
-        self.buffer.put_i32(0);
+        self.buffer.extend_from_slice(&[kind, 0, 0, 0, 0]);
         start
     }
 
@@ -113,8 +112,8 @@ impl Output {
     }
 
     fn string(&mut self, text: &str) {
-        self.buffer.put_slice(&encode_lossy(text, self.encoding));
-        self.buffer.put_u8(0);
+        self.buffer.extend_from_slice(&encode_lossy(text, self.encoding));
+        self.buffer.extend_from_slice(&[0]);
     }
 
     fn report(&mut self, kind: u8, error: &SqlError, severity: &str) {
@@ -195,12 +194,15 @@ impl Output {
         for (at, field) in fields.iter().enumerate() {
             let (table, column) = field.source.unwrap_or_default();
             self.string(&field.name);
-            self.buffer.put_i32(table as i32);
-            self.buffer.put_i16(column as i16);
-            self.buffer.put_u32(field.ty.oid());
-            self.buffer.put_i16(field.ty.size());
-            self.buffer.put_i32(field.modifier.typmod());
-            self.buffer.put_i16(format_of(formats, at));
+            let mut numbers = [0; 18];
+            let mut rest = &mut numbers[..];
+            rest.put_i32(table as i32);
+            rest.put_i16(column as i16);
+            rest.put_u32(field.ty.oid());
+            rest.put_i16(field.ty.size());
+            rest.put_i32(field.modifier.typmod());
+            rest.put_i16(format_of(formats, at));
+            self.buffer.extend_from_slice(&numbers);
         }
         self.end(start);
     }
@@ -256,16 +258,15 @@ impl Output {
     }
 
     fn column(&mut self, bytes: &[u8]) {
-        self.buffer.put_i32(bytes.len() as i32);
-        self.buffer.put_slice(bytes);
+        self.buffer.extend_from_slice(&(bytes.len() as i32).to_be_bytes());
+        self.buffer.extend_from_slice(bytes);
     }
 }
 
 /// The format of a column. `formats` has one code for all columns or one for each; the default is text.
-pub(super) fn format_of(formats: &[i16], at: usize) -> i16 {
+pub(super) fn format_of<T: Copy + Default>(formats: &[T], at: usize) -> T {
     match formats {
-        [] => 0,
         [all] => *all,
-        each => each.get(at).copied().unwrap_or(0),
+        each => each.get(at).copied().unwrap_or_default(),
     }
 }

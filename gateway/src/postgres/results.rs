@@ -1,5 +1,6 @@
 //! Encodes a session's results as messages.
 
+use super::request::Request;
 use super::wire::{Wire, violation};
 use futures_util::future::BoxFuture;
 use pgwire::messages::PgWireFrontendMessage as Message;
@@ -107,13 +108,19 @@ impl Client for Wire {
     fn copy_input(&mut self) -> BoxFuture<'_, Result<CopyInput, End>> {
         Box::pin(async move {
             loop {
-                match self.next().await?.ok_or(End::DISCONNECTED)? {
+                let unexpected = || violation("unexpected message type during COPY from stdin");
+                let message = match self.next().await?.ok_or(End::DISCONNECTED)? {
+                    Request::Other(message) => *message,
+                    // Drivers send Sync and Flush after the statement, before they know that it expects rows.
+                    Request::Sync => continue,
+                    _ => return Err(unexpected()),
+                };
+                match message {
                     Message::CopyData(data) => return Ok(CopyInput::Data(self.with_copy_data(data.data))),
                     Message::CopyDone(_) => return Ok(CopyInput::Done),
                     Message::CopyFail(fail) => return Ok(CopyInput::Fail(fail.message)),
-                    // Drivers send these after the statement, before they know that it expects rows.
-                    Message::Flush(_) | Message::Sync(_) => {}
-                    _ => return Err(violation("unexpected message type during COPY from stdin")),
+                    Message::Flush(_) => {}
+                    _ => return Err(unexpected()),
                 }
             }
         })

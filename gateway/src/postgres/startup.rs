@@ -98,7 +98,7 @@ pub(super) async fn begin(
 
 async fn receive(wire: &mut Wire, engine: &SqlEngine) -> Result<Option<Startup>, End> {
     loop {
-        match wire.next().await? {
+        match wire.next_in_startup().await? {
             None => return Ok(None),
             // A client that is already using TLS does not send this request. Otherwise the node has no TLS to offer.
             Some(Message::SslNegotiation(Negotiation::PostgresSsl(_) | Negotiation::PostgresGss(_))) => {

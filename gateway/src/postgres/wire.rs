@@ -2,12 +2,11 @@
 
 use super::large::{LargeMessages, reserve_for_read};
 use super::output::Output;
+use super::request::Request;
 use crate::connection::{Closed, close_with_message};
 use crate::listen::BoxedStream;
 use bytes::{Buf, Bytes, BytesMut};
 use futures_util::FutureExt;
-use pgwire::messages::extendedquery::{Describe, Execute, Sync};
-use pgwire::messages::simplequery::Query;
 use pgwire::messages::{DecodeContext, PgWireFrontendMessage as Message};
 use std::borrow::Cow;
 use std::io;
@@ -34,17 +33,6 @@ pub(super) fn violation(message: impl ToString) -> End {
     End::Fatal(SqlError::new(state::PROTOCOL_VIOLATION, message.to_string()))
 }
 
-/// A constant message about the unnamed portal, with its length. Nearly every statement has all three.
-#[inline]
-fn unnamed(input: &[u8]) -> Option<(Message, usize)> {
-    Some(match input {
-        [b'D', 0, 0, 0, 6, b'P', 0, ..] => (Message::Describe(Describe::new(b'P', None)), 7),
-        [b'E', 0, 0, 0, 9, 0, 0, 0, 0, 0, ..] => (Message::Execute(Execute::new(None, 0)), 10),
-        [b'S', 0, 0, 0, 4, ..] => (Message::Sync(Sync::new()), 5),
-        _ => return None,
-    })
-}
-
 /// Messages in both directions.
 pub(super) struct Wire {
     stream: BoxedStream,
@@ -57,8 +45,6 @@ pub(super) struct Wire {
     pub(super) large: LargeMessages,
     /// Why the last message failed: it was too large, or its statement text is invalid in the client's encoding.
     input_error: Option<SqlError>,
-    /// The body of the last message if that was a FunctionCall, for which an empty Query stands.
-    pub(super) function_call: Option<Bytes>,
     pub(super) output: Output,
     pub(super) interrupts: Interrupts,
     /// The client speaks another protocol.
@@ -79,7 +65,6 @@ impl Wire {
             context: DecodeContext::default(),
             large: LargeMessages::default(),
             input_error: None,
-            function_call: None,
             output: Output::default(),
             interrupts: Interrupts::new(close),
             is_foreign: false,
@@ -181,17 +166,6 @@ impl Wire {
     /// Decodes the next message. pgwire takes statement texts for UTF-8 and replaces invalid bytes, so they are
     /// decoded here first.
     fn decode(&mut self) -> Result<Option<Message>, End> {
-        self.function_call = None;
-        if self.large.are_accepted()
-            && let Some((message, length)) = unnamed(&self.input)
-        {
-            self.input.advance(length);
-            self.input_error = None;
-            return Ok(Some(message));
-        }
-        if self.input.first() == Some(&b'F') && self.large.are_accepted() {
-            return self.take_function_call();
-        }
         let converted = self.next_statement_text().map(|text| match decode(text, self.output.encoding())? {
             Cow::Borrowed(_) => Ok(None),
             Cow::Owned(text) => Ok(Some(text)),
@@ -207,18 +181,6 @@ impl Wire {
         Ok(message)
     }
 
-    fn take_function_call(&mut self) -> Result<Option<Message>, End> {
-        match self.input.get(1..5).map(|mut length| length.get_u32() as usize) {
-            Some(..4) => Err(violation("invalid message length")),
-            Some(length) if length < self.input.len() => {
-                self.function_call = Some(self.input.split_to(1 + length).freeze().slice(5..));
-                self.input_error = None;
-                Ok(Some(Message::Query(Query::new(String::new()))))
-            }
-            _ => Ok(None),
-        }
-    }
-
     fn check_length(&self) -> Result<(), End> {
         let offset = usize::from(!self.context.awaiting_frontend_startup);
         let bytes_max = if self.large.are_accepted() { LENGTH_MAX } else { LARGE_BYTES };
@@ -232,7 +194,7 @@ impl Wire {
     }
 
     /// The next message; none when the client has disconnected.
-    pub(super) async fn next(&mut self) -> Result<Option<Message>, End> {
+    pub(super) async fn next(&mut self) -> Result<Option<Request>, End> {
         loop {
             if let Some(message) = self.received()? {
                 return Ok(Some(message));
@@ -244,16 +206,45 @@ impl Wire {
         }
     }
 
+    /// The same before the client has authenticated.
+    pub(super) async fn next_in_startup(&mut self) -> Result<Option<Message>, End> {
+        match self.next().await? {
+            Some(Request::Other(message)) => Ok(Some(*message)),
+            Some(_) => Err(violation("unexpected message type before authentication")),
+            None => Ok(None),
+        }
+    }
+
     /// The next message, if it has already arrived.
-    pub(super) fn received(&mut self) -> Result<Option<Message>, End> {
+    #[inline]
+    pub(super) fn received(&mut self) -> Result<Option<Request>, End> {
         self.interrupts.check()?;
+        if !self.large.is_discarding() {
+            if self.input.is_empty() {
+                return Ok(None);
+            }
+            if let Some(request) = self.large.are_accepted().then(|| Request::take(&mut self.input)).flatten()
+            {
+                self.input_error = None;
+                return Ok(Some(request));
+            }
+        }
+        Ok(self.other_received()?.map(Request::from))
+    }
+
+    #[inline(never)]
+    fn other_received(&mut self) -> Result<Option<Message>, End> {
         if self.large.is_discarding() {
             let Some((substitute, error)) = self.large.discard(&mut self.input) else { return Ok(None) };
             self.input_error = Some(error);
             return Ok(Some(substitute));
         }
-        if self.input.is_empty() {
-            return Ok(None);
+        // pgwire knows no FunctionCall, and this one is incomplete.
+        if self.large.are_accepted() && self.input.first() == Some(&b'F') {
+            return match self.input.get(1..5).map(|mut length| length.get_u32()) {
+                Some(..4) => Err(violation("invalid message length")),
+                _ => self.check_length().map(|()| None),
+            };
         }
         // No PostgreSQL client starts with a nonzero byte. Check for another protocol before interpreting it as a length.
         let is_first =

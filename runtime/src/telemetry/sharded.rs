@@ -7,8 +7,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use thread_local::ThreadLocal;
 
 /// The counters that every request changes. Shards take too much memory for those that exist once per partition.
-const SHARDED_COUNTERS: [&str; 5] = [
+const SHARDED_COUNTERS: [&str; 6] = [
     "trandb_requests_total",
+    "trandb_sql_statements_total",
     "trandb_client_received_bytes_total",
     "trandb_client_sent_bytes_total",
     "trandb_peer_received_bytes_total",

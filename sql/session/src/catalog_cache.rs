@@ -99,6 +99,12 @@ impl Shared {
         (lease.version == version && lease.epoch.covers(now)).then_some(lease)
     }
 
+    /// Whether the last check has found the cluster writable and at version 13, and no change announced.
+    #[inline]
+    pub(crate) fn has_binding_lease(&self) -> bool {
+        self.node.lease.load().is_binding
+    }
+
     /// The node's copy, unless it has expired.
     pub(crate) fn unexpired_catalog(&self) -> Option<Arc<Catalog>> {
         let (now, copy) = (self.database.catalog_epoch(), self.copy());

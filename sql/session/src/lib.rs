@@ -34,6 +34,7 @@
 mod access;
 mod catalog_cache;
 pub mod dump;
+mod environment;
 pub mod errors;
 pub mod external;
 pub mod forwarding;

@@ -44,7 +44,11 @@ impl Notices {
         (self.bytes, self.omitted) = (0, 0);
     }
 
+    #[inline]
     pub(crate) fn take(&mut self) -> Vec<(&'static str, SqlError)> {
+        if self.all.is_empty() && self.omitted == 0 {
+            return Vec::new();
+        }
         let Self { mut all, omitted, .. } = std::mem::take(self);
         if omitted > 0 {
             all.push((

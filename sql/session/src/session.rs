@@ -1,12 +1,12 @@
-//! The state of a connection, and the catalog and environment that its statements run with.
+//! The state of a connection, and the catalog that its statements run with.
 
 use crate::access::identity::Chosen;
+use crate::environment::SpareEnvironment;
 use crate::errors::{check_cancelled, without_transaction};
 use crate::forwarding::Forwarded;
 use crate::notices::Notices;
 use crate::planning::statement_cache::StatementCache;
-use crate::routines::registry::declarations;
-use crate::routines::{Nesting, Routines, detached_session};
+use crate::routines::{Nesting, Routines};
 use crate::schema::table_locks::Registration;
 use crate::settings::{Known, zone_of};
 use crate::statement::cursors::Cursors;
@@ -15,8 +15,8 @@ use crate::{Endpoints, Open, Prepared, Settings, Shared};
 use futures_util::future::BoxFuture;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
-use std::sync::atomic::{AtomicBool, AtomicU64};
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::atomic::AtomicBool;
+use std::sync::{Arc, Mutex, OnceLock};
 use trandb_api::boxed;
 use trandb_memory::{Account, Charge};
 use trandb_sql_catalog::advisor::Hypotheticals;
@@ -29,9 +29,9 @@ use trandb_sql_exec::kv::replication::OwnedSlot;
 use trandb_sql_exec::locks::{Entry, HeldTables, Locks};
 use trandb_sql_exec::sequences::SessionSequences;
 use trandb_sql_expr::functions::access::role_id;
+use trandb_sql_expr::functions::cast;
 use trandb_sql_expr::functions::names::number_of;
 use trandb_sql_expr::functions::seeded::SeededRandom;
-use trandb_sql_expr::functions::{Environment, cast};
 use trandb_sql_types::data_types::{Modifier, Type};
 use trandb_sql_types::error::{Result, SqlError};
 use trandb_sql_types::parse::ast::Statement;
@@ -65,6 +65,10 @@ pub(crate) struct Batch {
     pub(crate) is_first: bool,
     /// The statement cannot share its transaction with later ones.
     pub(crate) commits_at_once: bool,
+    /// When the statement arrived, until a transaction takes that as its start.
+    pub(crate) transaction_time: Option<i64>,
+    /// The same, until the statement's first execution does. Row IDs rely on each execution having its own time.
+    pub(crate) statement_time: Option<i64>,
 }
 
 /// One connection's SQL session.
@@ -92,7 +96,7 @@ pub struct Session {
     pub subscribe: Option<Subscribe>,
     pub(crate) batch: Batch,
     pub settings: Settings,
-    pub open: Option<Open>,
+    pub open: Option<Box<Open>>,
     pub is_failed: bool,
     /// See [`Self::set_pipelined`].
     pub(crate) is_pipelined: bool,
@@ -104,6 +108,8 @@ pub struct Session {
     pub(crate) table_user: OnceLock<Registration>,
     /// The locks of the statements that it has described to its client, which its next transaction takes over.
     pub(crate) parse_locks: HeldTables,
+    /// See [`Self::statement_environment`].
+    pub(crate) spare_environment: SpareEnvironment,
     /// The empty set that its transactions share until they change the schema.
     pub(crate) no_changes: Arc<BTreeSet<ObjectId>>,
     /// Identifies its latest transaction with table locks.
@@ -171,6 +177,7 @@ impl Session {
             locks: Locks::default(),
             table_user: OnceLock::new(),
             parse_locks: HeldTables::default(),
+            spare_environment: SpareEnvironment::default(),
             no_changes: Arc::default(),
             building_for: None,
             retained_types: Mutex::default(),
@@ -230,6 +237,17 @@ impl Session {
         self.batch.is_extended_query = is_extended;
     }
 
+    /// Reads the clock for a client's statement that begins now, and for the transaction that it may begin.
+    pub fn note_arrival(&mut self) {
+        let now = Some(self.shared.database.now());
+        (self.batch.transaction_time, self.batch.statement_time) = (now.filter(|_| self.open.is_none()), now);
+    }
+
+    /// Follows that statement, and precedes any work that its transaction must not seem to predate.
+    pub fn forget_arrival(&mut self) {
+        (self.batch.transaction_time, self.batch.statement_time) = (None, None);
+    }
+
     /// Whether its running statement is part of a block, of a function, or of a message with several statements.
     pub(crate) fn is_in_block(&self) -> bool {
         self.is_nested() || !self.batch.is_first
@@ -277,6 +295,7 @@ impl Session {
     }
 
     /// Takes the pending notices, each with its severity.
+    #[inline]
     pub fn take_notices(&mut self) -> Vec<(&'static str, SqlError)> {
         self.notices.take()
     }
@@ -308,51 +327,6 @@ impl Session {
         let known = self.settings.known();
         let next = Begin { isolation: known.isolation, read_only: known.is_read_only, ..Begin::default() };
         self.open.as_ref().map_or(next, |open| open.begin)
-    }
-
-    pub fn environment(&self, catalog: Arc<Catalog>) -> Environment {
-        self.environment_as(self.authority(), catalog)
-    }
-
-    /// Like [`Self::environment`], for a caller that has the result of [`Self::authority`] already.
-    pub(crate) fn environment_as(&self, authority: Arc<Authority>, catalog: Arc<Catalog>) -> Environment {
-        let now = self.shared.database.now();
-        let seed = now as u64 ^ u64::from(self.connection as u32) << 32 ^ self.shared.database.random();
-        let (statement_time, rows_made) =
-            self.nesting.outermost.clone().unwrap_or_else(|| (now, Arc::default()));
-        let began = self.open.as_ref().map_or(now, |open| open.now);
-        self.zone.set_now(began);
-        self.retained_types.lock().unwrap_or_else(PoisonError::into_inner).add(&catalog);
-        Environment {
-            clock: Some(self.shared.clone()),
-            path: self.search_path(&authority, &catalog),
-            catalog,
-            user: self.user.clone(),
-            authority,
-            now: began,
-            modes: self.modes(),
-            statement_time,
-            connection: self.connection,
-            hypothetical: self.hypothetical.clone(),
-            settings: self.settings.all().clone(),
-            random: AtomicU64::new(seed),
-            seeded: Some(self.seeded.clone()),
-            side_effects: OnceLock::new(),
-            is_replica: self.settings.known().is_replica,
-            rows_made,
-            frame: self.nesting.frame.clone(),
-            calls: trandb_sql_expr::functions::environment::Calls::new(
-                detached_session,
-                declarations(),
-                &crate::settings::Rules,
-                self.zone.clone(),
-            ),
-            deferred: self.open.as_ref().map_or_else(Arc::default, |open| open.deferred.clone()),
-            builds: self.shared.node.builds.clone(),
-            statements: self.shared.node.statements.clone(),
-            introspection: Some(&trandb_sql_exec::system::Describer),
-            known_semantics: OnceLock::new(),
-        }
     }
 
     /// The catalog as its transaction sees it.
@@ -476,24 +450,13 @@ impl Session {
         }
     }
 
-    /// The environment with the open transaction's catalog.
-    pub fn current_environment(&mut self) -> Environment {
-        let catalog = self.transaction().catalog.clone();
-        self.environment(catalog)
-    }
-
-    /// An environment in which stored definitions bind whatever the user's privileges are.
-    pub fn unrestricted(&self, catalog: Arc<Catalog>) -> Environment {
-        Environment { authority: Authority::internal(), ..self.environment(catalog) }
-    }
-
     /// Between two steps of long work: ends it if the statement is cancelled.
     pub fn check_cancelled(&self) -> Result<()> {
         check_cancelled(&self.is_cancelled)
     }
 
     pub fn require_open(&self) -> Result<&Open> {
-        self.open.as_ref().ok_or_else(without_transaction)
+        self.open.as_deref().ok_or_else(without_transaction)
     }
 
     /// The session's database within a catalog of the node, with its temporary objects.

@@ -119,3 +119,9 @@ impl Outcome {
         })
     }
 }
+
+/// The number of rows at the end of a command tag.
+pub(crate) fn count_in(tag: &str) -> Option<u64> {
+    let digits = tag.bytes().rev().take_while(u8::is_ascii_digit).count();
+    tag[tag.len() - digits..].parse().ok()
+}

@@ -122,6 +122,9 @@ impl Temporary {
 
     /// Applies the `ON COMMIT` actions of the tables.
     pub(crate) fn committed(&mut self) {
+        if self.objects.is_empty() {
+            return;
+        }
         let mut gone: Vec<ObjectId> = Vec::new();
         for object in &self.objects {
             if let Object::Table(table) = object

@@ -5,7 +5,7 @@
 //!
 //! The count belongs to a task ([`watched`]). Like the time zone, it is thread-local while the task is polled.
 
-use crate::error::{Result, SqlError, state};
+use crate::error::{Result, SqlError};
 use std::cell::{Cell, RefCell};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -21,11 +21,17 @@ pub const TURN: usize = 4 << 20;
 
 /// The node's view of a running statement.
 pub trait Watch: Send + Sync {
-    /// Decides whether the statement may continue, and allocate this many more bytes.
+    /// Decides whether the statement may continue.
     ///
     /// # Errors
-    /// `57014` if it was cancelled or its time is up. `53200` if the node lacks the memory.
-    fn check(&self, bytes: usize) -> Result<()>;
+    /// `57014` if it was cancelled or its time is up.
+    fn check_cancelled(&self) -> Result<()>;
+
+    /// Decides whether it may allocate this many more bytes.
+    ///
+    /// # Errors
+    /// `53200` if the node lacks the memory.
+    fn check_memory(&self, bytes: usize) -> Result<()>;
     /// Whether a cancellation wakes the statement's task and ends its wait for a lock.
     fn interrupts_waits(&self) -> bool {
         false
@@ -55,7 +61,8 @@ struct Account((u64, u64), Option<Watching>);
 
 impl Account {
     fn swap_with_thread(&mut self) {
-        *self = Self(COUNT.replace(self.0), WATCHING.replace(self.1.take()));
+        self.0 = COUNT.replace(self.0);
+        WATCHING.with_borrow_mut(|watching| std::mem::swap(watching, &mut self.1));
     }
 }
 
@@ -88,7 +95,7 @@ pub fn watched<F: Future + Unpin>(
 /// Counts work.
 ///
 /// # Errors
-/// The errors of [`Watch::check`].
+/// The errors of its [`Watch`].
 #[inline]
 pub fn spend(units: usize) -> Result<()> {
     count(units, 0)
@@ -97,7 +104,7 @@ pub fn spend(units: usize) -> Result<()> {
 /// Counts work that is about to allocate so many bytes.
 ///
 /// # Errors
-/// The errors of [`Watch::check`].
+/// The errors of its [`Watch`].
 #[inline]
 pub fn reserve(bytes: usize) -> Result<()> {
     count(bytes, bytes)
@@ -106,7 +113,7 @@ pub fn reserve(bytes: usize) -> Result<()> {
 /// Reports a refusal that came where no error could be returned.
 ///
 /// # Errors
-/// The errors of [`Watch::check`].
+/// The errors of its [`Watch`].
 #[inline]
 pub fn check_refused() -> Result<()> {
     spend(0)
@@ -117,8 +124,8 @@ pub fn check_refused() -> Result<()> {
 /// # Errors
 /// `57014`.
 pub fn check_cancelled() -> Result<()> {
-    let refusal = WATCHING.with_borrow(|watching| watching.as_ref()?.watch.check(0).err());
-    refusal.filter(|refusal| refusal.state() == state::QUERY_CANCELED).map_or(Ok(()), Err)
+    WATCHING
+        .with_borrow(|watching| watching.as_ref().map_or(Ok(()), |watching| watching.watch.check_cancelled()))
 }
 
 /// See [`Watch::interrupts_waits`].
@@ -139,7 +146,9 @@ fn count(units: usize, bytes: usize) -> Result<()> {
 fn poll_watch(spent: u64, bytes: usize) -> Result<()> {
     WATCHING.with_borrow_mut(|watching| {
         if let Some(Watching { watch, polled_at, aside_after, refusal }) = watching {
-            *refusal = refusal.take().or_else(|| watch.check(bytes).err());
+            *refusal = refusal
+                .take()
+                .or_else(|| watch.check_cancelled().and_then(|()| watch.check_memory(bytes)).err());
             if let Some(refusal) = refusal {
                 return Err(refusal.clone());
             }

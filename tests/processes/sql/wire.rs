@@ -27,6 +27,7 @@ fn check_replies(has_tls: bool) {
         settings,
         statements,
         current_time,
+        consecutive_statements,
         portals,
         invalid_text,
         latin1,
@@ -150,6 +151,37 @@ fn current_time(server: &Server) {
         raw.sync(&[bind("", "recent", 0, &[b"now"]), execute("", 0)], "D t, C SELECT 1, Z T");
         raw.query("COMMIT", "C COMMIT, Z I");
     }
+    raw.query("SELECT now() = statement_timestamp()", "D t, C SELECT 1, Z I");
+    raw.query("PREPARE past (timestamptz) AS SELECT $1 <= now()", "C PREPARE, Z I");
+    raw.query("EXECUTE past (now())", "D t, C SELECT 1, Z I");
+
+    // The transaction after a procedure's commit begins then, although the first one has preceded the statement.
+    let commits = "DO $$ DECLARE slept timestamptz; BEGIN
+        PERFORM pg_sleep(0.002); slept := clock_timestamp(); COMMIT; ASSERT now() >= slept; END $$";
+    raw.sync(&[run("SELECT 1", 0, &[]), run(commits, 0, &[])], "D 1, C SELECT 1, C DO, Z I");
+}
+
+/// Nothing of one execution shows in the next, and each sees the session's present state.
+fn consecutive_statements(server: &Server) {
+    let mut raw = tenant(server);
+    let shown =
+        "SELECT concat_ws(' ', current_setting('app.mark', true), current_setting('transaction_read_only'))";
+    raw.sync(&[parse("shown", shown)], "Z I");
+    let show = || [bind("", "shown", 0, &[]), execute("", 0)];
+    raw.query("SELECT set_config('app.mark', 'kept', false)", "D kept, C SELECT 1, Z I");
+    raw.sync(&show(), "D kept off, C SELECT 1, Z I");
+    raw.query("SELECT set_config('app.mark', 'local', true)", "D local, C SELECT 1, Z I");
+    raw.sync(&show(), "D kept off, C SELECT 1, Z I");
+    raw.query("BEGIN READ ONLY", "C BEGIN, Z T");
+    raw.sync(&show(), "D kept on, C SELECT 1, Z T");
+    raw.query("COMMIT", "C COMMIT, Z I");
+    raw.sync(&show(), "D kept off, C SELECT 1, Z I");
+
+    let insert = "INSERT INTO t VALUES (1, concat(now(), random())), (2, random()::text)";
+    (0..20).for_each(|_| raw.sync(&[run(insert, 0, &[])], "C INSERT 0 2, Z I"));
+    raw.query("SELECT count(DISTINCT b) FROM t", "D 40, C SELECT 1, Z I");
+    let locks = "SELECT count(*) FROM pg_locks WHERE relation = 't'::regclass";
+    raw.query(locks, "D 0, C SELECT 1, Z I");
 }
 
 fn portals(server: &Server) {
@@ -234,6 +266,11 @@ fn formats(server: &Server) {
         let body = [vec![0; 2], codes(parameters), vec![0, 2], vec![0xff; 8], codes(results)].concat();
         let insert = parse("", "INSERT INTO t VALUES (coalesce($1, 1), $2) RETURNING *");
         raw.sync(&[insert, message(b"B", &body), execute("", 0)], expected);
+    }
+    // A body that ends early, one with a length below -1, and one with a byte too many.
+    for rest in [&b"\0\x01\0\0\0\x021"[..], b"\0\x01\xff\xff\xff\xfe\0\0", b"\0\x01\0\0\0\x011\0\0\0"] {
+        let malformed = message(b"B", &[&[0; 4], rest].concat());
+        raw.sync(&[parse("", "INSERT INTO t VALUES ($1)"), malformed, execute("", 0)], "E 08P01, Z I");
     }
     raw.sync(&[message(b"D", b"X\0")], "E 08P01, Z I");
     raw.sync(&[message(b"C", b"X\0")], "E 08P01, Z I");

@@ -37,7 +37,7 @@ pub trait Authorization {
     /// The current rules, and the user if its credentials are still valid.
     fn rules_for(&self, user: Option<SignedIn>) -> (Arc<Rules>, Option<UserId>);
 
-    /// Whether [`Self::rules_for`] would return the same privileges and the same user again. It is cheaper than that call.
+    /// Whether [`Self::rules_for`] would return these very rules and the same user again. It is cheaper than that call.
     fn are_rules_current(&self, known: &Rules, signed: Option<SignedIn>, user: Option<UserId>) -> bool;
 
     /// Whether the cluster refuses writes, for example as a standby.

@@ -42,7 +42,7 @@ impl Locks<'_> {
         context: &RequestContext,
     ) -> Result<LockReply, Error> {
         match &request.condition {
-            None => self.lock_and_read(request, &request.keys, request.when_busy, context).await,
+            None => self.lock_and_read(request, &request.keys, (request.when_busy, false), context).await,
             Some(condition) => boxed(|| self.lock_rows(request, condition, context)).await,
         }
     }
@@ -63,7 +63,7 @@ impl Locks<'_> {
                     return Ok(LockReply { seen, ..LockReply::nothing(locks.len()) });
                 }
             }
-            let reply = self.lock_and_read(request, locks, WhenBusy::Stop, context).await?;
+            let reply = self.lock_and_read(request, locks, (WhenBusy::Stop, false), context).await?;
             if reply.is_complete() {
                 return Ok(reply);
             }
@@ -84,7 +84,7 @@ impl Locks<'_> {
         let mut order: Vec<usize> = (0..locks.len()).filter(|&position| passing[position]).collect();
         order.sort_by_key(|&position| self.kv.partition_of(&locks[position].key));
         let wanted: Vec<KeyLock> = order.iter().map(|&position| locks[position].clone()).collect();
-        let reply = self.lock_and_read(request, &wanted, request.when_busy, context).await?;
+        let reply = self.lock_and_read(request, &wanted, (request.when_busy, at.is_none()), context).await?;
 
         let mut keys = vec![KeyOutcome::default(); locks.len()];
         order.into_iter().zip(reply.keys).for_each(|(position, outcome)| keys[position] = outcome);
@@ -108,12 +108,12 @@ impl Locks<'_> {
         values.iter().map(|value| value.is_some() && results.next() == Some(true)).collect()
     }
 
-    /// Takes locks in order, and then reads the keys that did not come with a value.
+    /// Takes locks in order, and then reads the keys that did not come with a value. With `is_busy`, the first key has just been found busy.
     async fn lock_and_read(
         self,
         request: &KeyLockRequest,
         locks: &[KeyLock],
-        when_busy: WhenBusy,
+        (when_busy, mut is_busy): (WhenBusy, bool),
         context: &RequestContext,
     ) -> Result<LockReply, Error> {
         let (until, mut missing) = match when_busy {
@@ -131,7 +131,11 @@ impl Locks<'_> {
             let is_there = |lock: &&KeyLock| self.kv.partition_of(&lock.key) == Some(partition);
             let run = &rest[..1 + rest[1..].iter().take(missing - 1).take_while(is_there).count()];
             let mut committing = Vec::new();
-            let mut taken = self.take_free(txn, partition, run, floor, &mut committing, context).await;
+            let waits = matches!(when_busy, WhenBusy::Wait { .. } | WhenBusy::Queue);
+            let mut taken = match std::mem::take(&mut is_busy) && waits {
+                true => Ok(Vec::new()),
+                false => self.take_free(txn, partition, run, floor, &mut committing, context).await,
+            };
             if !committing.is_empty() && !may_wait && !probed.contains(&partition) {
                 // A transaction whose commit has returned must not make a key look busy.
                 probed.push(partition);
@@ -139,7 +143,6 @@ impl Locks<'_> {
                     continue;
                 }
             }
-            let waits = matches!(when_busy, WhenBusy::Wait { .. } | WhenBusy::Queue);
             if waits && taken.as_ref().is_ok_and(Vec::is_empty) {
                 // A transaction waits for one lock at a time, so that deadlocks can be found.
                 let began = Instant::now();

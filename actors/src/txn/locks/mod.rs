@@ -158,9 +158,7 @@ impl Locks<'_> {
         let (_span, context) = phase("txn lock wait", self.context.node, Some(request.txn), context);
         let KeyLockRequest { txn, floor, keys, when_busy, condition } = &request;
         let first = if let WhenBusy::Skip(count) = when_busy { keys.get(..*count) } else { Some(&keys[..]) };
-        let needs_snapshot =
-            condition.as_ref().is_some_and(|rows| !rows.tries_latest || rows.filter.is_some());
-        match first.filter(|_| !needs_snapshot).and_then(|keys| self.lock_local(*txn, *floor, keys)) {
+        match first.filter(|_| condition.is_none()).and_then(|keys| self.lock_local(*txn, *floor, keys)) {
             Some(reply) => Ok(reply),
             None => boxed(|| self.lock_at_leaders(request, &context)).await,
         }

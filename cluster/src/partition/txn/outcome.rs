@@ -28,7 +28,7 @@ use crate::limits::{
 };
 use crate::timestamp::Timestamp;
 use crate::txn::{TxnApplied, TxnId};
-use crate::wire;
+use crate::wire::{self, Fields, Message};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 use std::ops::Bound;
@@ -51,11 +51,16 @@ pub(super) const PAGES_PER_ROUND: usize = 2;
 /// Aborts are kept this much longer than a transaction may live, because the timestamps come from different leaders' clocks.
 pub(super) const MARGIN_MS: u64 = 60_000;
 
+/// The size of an encoded [`Outcome::Committed`].
+const COMMIT_BYTES: usize = 20;
+
 /// Bookkeeping for the outcomes. All but the last four fields are derived from the records.
 #[derive(Debug)]
 pub(in crate::partition) struct Outcomes {
     /// The number of loose outcomes.
     pub(super) loose: usize,
+    /// The oldest loose transaction and the time of its record, if they are known.
+    pub(super) oldest: Option<(TxnId, Timestamp)>,
     /// The number of commits in pages.
     packed: usize,
     /// The youngest transaction in a page.
@@ -83,6 +88,7 @@ impl Default for Outcomes {
         let bounds = Bounds { loose_max: TXN_OUTCOMES_LOOSE_MAX, all_max: TXN_OUTCOMES_MAX };
         Self {
             loose: 0,
+            oldest: None,
             packed: 0,
             packed_upto: None,
             has_evicted: false,
@@ -189,9 +195,11 @@ impl PartitionState {
             self.keep_in_page(txn, outcome, now);
             return;
         }
-        let value = Some(Bytes::from(wire::encode(outcome)));
-        self.install(name(LOOSE, txn), now, value);
+        let mut value = Vec::with_capacity(COMMIT_BYTES);
+        outcome.encode_into(&mut value, Fields::Named);
+        self.install(name(LOOSE, txn), now, Some(value.into()));
         self.outcomes.loose += 1;
+        self.outcomes.oldest.take_if(|(oldest, _)| txn <= *oldest);
         if !self.outcomes.packs {
             self.evict_unpacked(now);
             return;
@@ -202,7 +210,7 @@ impl PartitionState {
                 self.forget_page(COMMITS, now);
                 self.forget_page(ABORTS, now);
             }
-            self.outcomes.packed_upto = self.last_packed();
+            (self.outcomes.packed_upto, self.outcomes.oldest) = (self.last_packed(), None);
             for _ in 0..PAGES_PER_ROUND {
                 self.pack(now);
             }
@@ -226,7 +234,15 @@ impl PartitionState {
 
     /// Discards the oldest loose outcome, if its retention period is over.
     fn forget_loose(&mut self, now: Timestamp) {
-        let Some((txn, kept, outcome)) = self.loose().next() else { return };
+        let first = || self.loose().next();
+        if let Some(oldest @ (_, kept)) = self.outcomes.oldest {
+            debug_assert_eq!(Some(oldest), first().map(|(txn, kept, _)| (txn, kept)));
+            if age_ms(kept, now) <= TXN_OUTCOME_MS_MAX {
+                return;
+            }
+        }
+        let Some((txn, kept, outcome)) = first() else { return };
+        self.outcomes.oldest = Some((txn, kept));
         if age_ms(kept, now) <= TXN_OUTCOME_MS_MAX || self.holdings.is_unresolved(txn) {
             return;
         }
@@ -235,8 +251,13 @@ impl PartitionState {
         } else if self.outcomes.has_leases && !self.has_expired(txn, now) {
             return;
         }
+        self.remove_loose(txn, now);
+    }
+
+    pub(super) fn remove_loose(&mut self, txn: TxnId, now: Timestamp) {
         self.install(name(LOOSE, txn), now, None);
         self.outcomes.loose -= 1;
+        self.outcomes.oldest = None;
     }
 
     /// Packs the oldest loose outcomes, if there are too many and they are old enough.
@@ -261,9 +282,8 @@ impl PartitionState {
             }
         }
         for (txn, ..) in &oldest {
-            self.install(name(LOOSE, *txn), now, None);
+            self.remove_loose(*txn, now);
         }
-        self.outcomes.loose -= oldest.len();
         self.outcomes.packed_upto = oldest.last().map(|(txn, ..)| *txn);
     }
 

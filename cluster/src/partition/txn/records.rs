@@ -21,7 +21,9 @@ const TAG: u8 = b't';
 
 /// An internal key for a transaction: the tag, then its begin timestamp and node in big-endian, so that keys sort by age.
 pub(super) fn name(tag: u8, txn: TxnId) -> EncodedKey {
-    let bytes = [&[tag][..], &txn.begin.0.to_be_bytes(), &txn.node.0.to_be_bytes()].concat();
+    let mut bytes = [tag; 17];
+    bytes[1..9].copy_from_slice(&txn.begin.0.to_be_bytes());
+    bytes[9..].copy_from_slice(&txn.node.0.to_be_bytes());
     EncodedKey::from_parts(KeyspaceId::INTERNAL, &bytes)
 }
 

@@ -47,15 +47,14 @@ impl PartitionState {
             };
             if can_discard {
                 left -= 1;
-                gone.push((chain.to_key(), txn, outcome.as_ref().is_ok_and(Outcome::is_commit)));
+                gone.push((txn, outcome.as_ref().is_ok_and(Outcome::is_commit)));
             }
         }
-        for (key, txn, committed) in gone {
+        for (txn, committed) in gone {
             if committed {
                 self.commit_floor = self.commit_floor.max(txn.begin);
             }
-            self.install(key, now, None);
-            self.outcomes.loose -= 1;
+            self.remove_loose(txn, now);
         }
     }
 }

@@ -10,6 +10,7 @@ use crate::times::Lifetime;
 use crate::timestamp::Timestamp;
 use crate::txn::{Effects, Isolation, ReadKey, Reference, TxnPut};
 use bytes::Bytes;
+use smallvec::SmallVec;
 use std::collections::BTreeMap;
 
 /// The most keys in [`Coordinator::sample_reads`]. It bounds the work after each statement.
@@ -44,7 +45,9 @@ impl Plan {
     pub fn with_anchor(self, new_anchor: PartitionId) -> Self {
         let Self::Commit { anchor, mut prepares, last } = self else { return self };
         prepares.entry(anchor).or_default().push(last);
-        Self::anchored(new_anchor, prepares)
+        let last = prepares.get_mut(&new_anchor).and_then(Vec::pop).unwrap_or_default();
+        prepares.retain(|_, parts| !parts.is_empty());
+        Self::Commit { anchor: new_anchor, prepares, last }
     }
 
     /// The same commit, decided by the first preferred partition that it writes in, if there is one. Transactions with the same
@@ -58,12 +61,6 @@ impl Plan {
             Some(preferred) if !is_preferred(*anchor) => self.with_anchor(preferred),
             _ => self,
         }
-    }
-
-    fn anchored(anchor: PartitionId, mut prepares: BTreeMap<PartitionId, Vec<Effects>>) -> Self {
-        let last = prepares.get_mut(&anchor).and_then(Vec::pop).unwrap_or_default();
-        prepares.retain(|_, parts| !parts.is_empty());
-        Self::Commit { anchor, prepares, last }
     }
 }
 
@@ -102,38 +99,46 @@ impl Coordinator {
     /// Plans the commit of the in-memory part. `partition_of` locates a key, and `partitions_in` a half-open range of keys.
     pub fn plan(
         &self,
-        partition_of: impl Fn(&EncodedKey) -> Option<PartitionId>,
+        mut partition_of: impl FnMut(&EncodedKey) -> Option<PartitionId>,
         partitions_in: impl Fn(&EncodedKey, &EncodedKey) -> Vec<PartitionId>,
     ) -> Option<Plan> {
         if !self.needs_commit() {
             return Some(Plan::Nothing);
         }
-        let mut all: BTreeMap<PartitionId, Parts> = BTreeMap::new();
+        let mut all = Partitions::default();
         for (key, Entry { check, write }) in self.entries.iter() {
             let Some(value) = write else { continue };
             let check = if self.has_spilled() { self.check_of(key) } else { check.unwrap_or_default() };
             let write = self.put_of(key, &check, value.clone(), self.lifetimes.get(key).copied());
-            all.entry(partition_of(key)?).or_default().part_for(write.weight()).writes.push(write);
+            all.of(partition_of(key)?).part_for(write.weight()).writes.push(write);
         }
-        let first_written = all.keys().next().copied();
+        let first_written = all.first();
         for (key, Entry { check, write }) in self.entries.iter() {
             let Some(check) = check else { continue };
             for read in self.reads_of(key, check, write.is_some()) {
                 let weight = read.key.as_bytes().len() + 32;
-                all.entry(partition_of(key)?).or_default().part_for(weight).reads.push(read);
+                all.of(partition_of(key)?).part_for(weight).reads.push(read);
             }
         }
         for range in &self.ranges {
             for partition in partitions_in(&range.start, &range.end) {
-                all.entry(partition).or_default().part_for(range.weight()).ranges.push(range.clone());
+                all.of(partition).part_for(range.weight()).ranges.push(range.clone());
             }
         }
-        if all.is_empty() && self.has_spilled() {
-            return Some(Plan::Nothing);
+        let Some(anchor) = first_written.or(all.first()) else {
+            return self.has_spilled().then_some(Plan::Nothing);
+        };
+        let last = std::mem::take(&mut all.of(anchor).last);
+        let mut prepares = BTreeMap::new();
+        for (partition, parts) in &mut all.0 {
+            if *partition != anchor {
+                parts.full.push(std::mem::take(&mut parts.last));
+            }
+            if !parts.full.is_empty() {
+                prepares.insert(*partition, std::mem::take(&mut parts.full));
+            }
         }
-        let anchor = first_written.or(all.keys().next().copied())?;
-        let parts = all.into_iter().map(|(partition, parts)| (partition, parts.finish()));
-        Some(Plan::anchored(anchor, parts.collect()))
+        Some(Plan::Commit { anchor, prepares, last })
     }
 
     /// Builds the write that is sent to a key's partition.
@@ -187,6 +192,24 @@ impl Coordinator {
     }
 }
 
+/// The parts of each partition, in order. Nearly all commits have one partition.
+#[derive(Default)]
+struct Partitions(SmallVec<[(PartitionId, Parts); 1]>);
+
+impl Partitions {
+    fn first(&self) -> Option<PartitionId> {
+        self.0.first().map(|(partition, _)| *partition)
+    }
+
+    fn of(&mut self, partition: PartitionId) -> &mut Parts {
+        let place = self.0.binary_search_by_key(&partition, |(known, _)| *known).unwrap_or_else(|place| {
+            self.0.insert(place, (partition, Parts::default()));
+            place
+        });
+        &mut self.0[place].1
+    }
+}
+
 /// A partition's reads and writes, divided into log entries of a bounded size.
 #[derive(Default)]
 struct Parts {
@@ -208,10 +231,5 @@ impl Parts {
         self.count += 1;
         self.bytes += weight;
         &mut self.last
-    }
-
-    fn finish(mut self) -> Vec<Effects> {
-        self.full.push(self.last);
-        self.full
     }
 }

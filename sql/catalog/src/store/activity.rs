@@ -2,6 +2,7 @@
 
 use super::lock::AdvisoryMode;
 use serde::{Deserialize, Serialize};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Poll, Waker};
 use trandb_api::txn::{Lock, LockMode as RowMode};
@@ -92,11 +93,14 @@ struct Entries<T> {
     /// The tasks that wait for a removal.
     #[serde(skip)]
     waiters: Mutex<Vec<Waker>>,
+    /// Spares most removals the second lock. It is accessed under the first.
+    #[serde(skip)]
+    has_waiters: AtomicBool,
 }
 
 impl<T> Default for Entries<T> {
     fn default() -> Self {
-        Self { values: Mutex::default(), waiters: Mutex::default() }
+        Self { values: Mutex::default(), waiters: Mutex::default(), has_waiters: AtomicBool::new(false) }
     }
 }
 
@@ -124,6 +128,7 @@ impl<T: Clone + PartialEq> SharedList<T> {
                 waiters.remove(0);
             }
             waiters.push(context.waker().clone());
+            self.0.has_waiters.store(true, Ordering::Relaxed);
             Poll::Pending
         })
         .await;
@@ -166,9 +171,9 @@ impl<T: Clone + PartialEq> Drop for Listed<T> {
         if let Some(at) = unmoved.or_else(|| entries.iter().rposition(|entry| *entry == self.entry)) {
             entries.swap_remove(at);
         }
-        let mut waiters = self.list.waiters();
-        if !waiters.is_empty() {
-            waiters.drain(..).for_each(Waker::wake);
+        if self.list.0.has_waiters.load(Ordering::Relaxed) {
+            self.list.0.has_waiters.store(false, Ordering::Relaxed);
+            self.list.waiters().drain(..).for_each(Waker::wake);
         }
     }
 }

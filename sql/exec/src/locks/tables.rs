@@ -4,6 +4,7 @@
 //! `LOCK TABLE` or a schema change. Its keys are locked by a companion transaction, so that it neither takes the snapshot nor ends with the commit.
 
 use super::WeakLocks;
+use super::weak::KEPT_TABLES_MAX;
 use crate::database::KvTransaction;
 use crate::lazy::LazySet;
 use bytes::Bytes;
@@ -142,6 +143,19 @@ impl HeldTables {
     pub fn end_uses(&mut self) {
         self.uses.clear();
         self.transaction_entry = None;
+    }
+
+    /// Forgets all locks, which the caller has released. It keeps the memory for a few.
+    #[inline]
+    pub fn clear(&mut self) {
+        let Self { weak, uses, rolled_back, transaction_entry, grants, granted, savepoints, companion } =
+            self;
+        weak.clear();
+        uses.clear();
+        uses.shrink_to(KEPT_TABLES_MAX);
+        rolled_back.clear();
+        granted.clear();
+        (*transaction_entry, *grants, *savepoints, *companion) = Default::default();
     }
 
     pub fn add_grant(&mut self, grant: Grant) {

@@ -1,11 +1,18 @@
 //! The weak table locks of one transaction, and the check that no schema change has passed them.
 
 use super::Changes;
-use std::collections::{BTreeMap, BTreeSet};
+use foldhash::fast::FixedState;
+use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Catalog, OBJECT_ID_END, Object, ObjectId};
 use trandb_sql_types::error::{Result, SqlError, state};
 use trandb_sql_types::parse::ast::LockMode;
+
+/// The room for locked tables that a session keeps between transactions.
+pub(super) const KEPT_TABLES_MAX: usize = 16;
+
+/// The weak modes, by their discriminants.
+const MODES: [LockMode; 3] = [LockMode::AccessShare, LockMode::RowShare, LockMode::RowExclusive];
 
 /// The name of an object for a message, or else its OID.
 pub fn name_of(id: ObjectId, catalog: &Catalog) -> String {
@@ -30,8 +37,8 @@ pub fn changed_definition(id: ObjectId, catalog: &Catalog) -> SqlError {
 /// See the [module](self).
 #[derive(Default, Clone)]
 pub struct WeakLocks {
-    /// Each lock with the version of the catalog at which it was taken.
-    held: BTreeMap<(ObjectId, LockMode), i64>,
+    /// For each table and mode, the version of the catalog at which the lock was taken. Nothing may depend on its order.
+    held: HashMap<ObjectId, [Option<i64>; MODES.len()], FixedState>,
     /// The committed catalog up to which all of them are known to have held.
     catalog: Option<Arc<Catalog>>,
     /// One was taken below cluster version 13, where the steps of an online change wait for no writer.
@@ -48,19 +55,26 @@ impl WeakLocks {
     /// Whether it has a lock in this mode or a stronger one.
     #[inline]
     pub fn has(&self, table: ObjectId, mode: LockMode) -> bool {
-        let at_least = || self.held.range((table, mode)..=(table, LockMode::RowExclusive));
-        self.held.contains_key(&(table, mode)) || at_least().next().is_some()
+        self.held.get(&table).is_some_and(|versions| versions.iter().skip(mode as usize).any(Option::is_some))
     }
 
     /// Adds a lock. The others must have followed this catalog.
     pub(super) fn add(&mut self, lock: (ObjectId, LockMode), catalog: &Arc<Catalog>) {
-        self.held.insert(lock, catalog.version);
+        self.held.entry(lock.0).or_default()[lock.1 as usize] = Some(catalog.version);
         self.catalog.get_or_insert_with(|| catalog.clone());
     }
 
     pub(super) fn remove(&mut self, lock: (ObjectId, LockMode)) {
-        self.held.remove(&lock);
+        self.held.entry(lock.0).and_modify(|versions| versions[lock.1 as usize] = None);
         self.validated.iter_mut().for_each(|released| _ = released.insert(lock.0));
+    }
+
+    #[inline]
+    pub(super) fn clear(&mut self) {
+        let Self { held, catalog, predates_waits, validated } = self;
+        held.clear();
+        held.shrink_to(KEPT_TABLES_MAX);
+        (*catalog, *predates_waits, *validated) = Default::default();
     }
 
     /// Sets whether the transaction is serializable and may write.
@@ -85,9 +99,11 @@ impl WeakLocks {
             return Ok(());
         };
         for table in then.changed_ids(now).into_iter().map(|id| id % OBJECT_ID_END) {
-            let mut locks = self.held.range((table, LockMode::AccessShare)..=(table, LockMode::RowExclusive));
+            let mut locks = MODES.into_iter().zip(self.held.get(&table).copied().unwrap_or_default());
             let own = u32::from(revoked.contains(&table));
-            if locks.any(|(lock, version)| now.revocations_since(then, *lock, *version) > own) {
+            if locks.any(|(mode, version)| {
+                version.is_some_and(|version| now.revocations_since(then, (table, mode), version) > own)
+            }) {
                 return Err(lost_table_lock(table, then));
             }
         }

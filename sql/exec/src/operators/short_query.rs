@@ -195,6 +195,7 @@ impl<'p> ShortQuery<'p> {
     ///
     /// # Errors
     /// Expression and database errors.
+    #[inline]
     pub async fn run(&self, exec: &mut Exec<'_>) -> Result<Option<Vec<Row>>> {
         exec.check()?;
         // Only separate operators measure each node.

@@ -318,6 +318,22 @@ impl Environment {
         }
     }
 
+    /// Discards what the calls of a finished statement have left behind.
+    #[inline]
+    pub fn forget_calls(&mut self) {
+        let Calls {
+            natives: _,
+            setting_rules: _,
+            zone: _,
+            open_detached: _,
+            detached,
+            settings,
+            setting_changes,
+        } = &mut self.calls;
+        (*detached, *settings, *setting_changes) = Default::default();
+        self.side_effects.take();
+    }
+
     pub(crate) fn side_effects(&self) -> MutexGuard<'_, SideEffects> {
         self.side_effects.get_or_init(Mutex::default).lock().unwrap_or_else(PoisonError::into_inner)
     }

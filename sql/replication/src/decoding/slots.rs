@@ -158,7 +158,7 @@ pub(super) async fn create_slot(
     if plugin != PLUGIN {
         return Err(SqlError::unsupported(format!("the output plugin \"{plugin}\"")).hint("Use pgoutput."));
     }
-    if session.open.as_ref().is_some_and(Open::writes) {
+    if session.open.as_deref().is_some_and(Open::writes) {
         let message = "cannot create logical replication slot in transaction that has performed writes";
         return Err(SqlError::new(state::ACTIVE_SQL_TRANSACTION, message));
     }

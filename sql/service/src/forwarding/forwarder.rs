@@ -93,6 +93,7 @@ impl Forwarder {
             };
             match leader {
                 Some(leader) => {
+                    session.forget_arrival();
                     forwarded =
                         Box::pin(self.forward(session, (prepared, params), candidate, leader, until)).await;
                 }
@@ -123,7 +124,7 @@ impl Forwarder {
     }
 
     fn placement(&mut self, session: &Session, prepared: &Prepared) -> Placement {
-        if !prepared.may_be_forwarded() || !session.can_forward() {
+        if !session.can_forward() || !prepared.may_be_forwarded() || !self.backend.needs_catalog_leases() {
             return Placement::Local;
         }
         let now = Instant::now();

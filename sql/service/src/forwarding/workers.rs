@@ -86,8 +86,7 @@ impl Workers {
         drop(idle);
 
         let Identity { signed, from, statement_bytes_max, caller } = decode(&identity)?;
-        let source =
-            Source::new(self.backend.clone(), User { signed, from }, self.options.clone()).for_worker();
+        let source = Source::for_worker(self.backend.clone(), User { signed, from }, self.options.clone());
         let bytes_max = statement_bytes_max.min(self.options.statement_bytes_max());
         let shared = Shared::new(Arc::new(source.clone()), self.sessions.node.clone(), bytes_max);
         Ok(Box::new(Worker {

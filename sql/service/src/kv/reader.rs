@@ -29,7 +29,7 @@ pub(crate) struct Reader {
     at: Option<Timestamp>,
     /// See [`SnapshotReader::limit_to`]. Empty after the first read.
     prefixes: Vec<TokenPrefix>,
-    ahead: Option<Ahead>,
+    ahead: Option<Box<Ahead>>,
     /// Retains the versions at that timestamp, however long the query runs.
     lease: Option<Box<dyn Send + Sync>>,
 }
@@ -156,13 +156,13 @@ impl SnapshotReader for Reader {
             ReadScope::More => Some(self.local_timestamp()?),
             _ => self.at,
         };
-        self.source.backend.read_local((keyspace, keys), at, &self.source.user.context(REQUEST_MAX), visit)
+        self.source.backend.read_local((keyspace, keys), at, &self.source.immediate_context(), visit)
     }
 
     fn scan_local(&mut self, range: &Range, is_reverse: bool) -> Option<PackedEntries> {
         // Long scans gain more by prefetching.
         let at = (range.limit < AHEAD_FROM as usize).then(|| self.local_timestamp())??;
-        self.source.backend.scan_local(range, is_reverse, at, &self.source.user.context(REQUEST_MAX))
+        self.source.backend.scan_local(range, is_reverse, at, &self.source.immediate_context())
     }
 
     /// A single-key query has no snapshot before this call.
@@ -236,7 +236,7 @@ impl SnapshotReader for Reader {
                 let next = ScanRequest { at: self.at, ..scan_of(next) };
                 let read = Box::pin(Self::read(self.source.clone(), next.clone()));
                 let page = tokio::spawn(metered(WaitMeter::nested(), read));
-                self.ahead = Some(Ahead { scan: next, page });
+                self.ahead = Some(Box::new(Ahead { scan: next, page }));
             }
             Ok(page)
         })

@@ -19,16 +19,20 @@ use trandb_sql::{Result, SqlError, state};
 /// The user's name while the cluster has no users.
 pub(crate) const DEFAULT_USER: &str = "trandb";
 
-/// A user's authority, with the rules and the identity that it was derived from.
-type Derived = (Arc<Rules>, Option<UserId>, Arc<Authority>);
+/// The cluster's rules, and what follows from them for a user.
+pub(super) struct KnownRules {
+    pub(super) rules: Arc<Rules>,
+    user: Option<UserId>,
+    authority: Arc<Authority>,
+}
 
-/// Keeps a user's authority until the users or privileges change or its credentials expire.
-#[derive(Clone, Default)]
-pub(crate) struct AuthorityCache(Arc<Mutex<Option<Derived>>>);
+/// Keeps them until the rules change or the user's credentials expire.
+#[derive(Default)]
+pub(crate) struct RulesCache(Mutex<Option<KnownRules>>);
 
 impl AccessControl for Source {
     fn authority(&self) -> Arc<Authority> {
-        self.current_authority()
+        self.with_rules(|known| known.authority.clone())
     }
 
     fn change_roles(
@@ -74,18 +78,27 @@ impl AccessControl for Source {
 }
 
 impl Source {
-    pub(crate) fn current_authority(&self) -> Arc<Authority> {
-        let mut cached = self.authority.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if let Some((rules, user, authority)) = &*cached
-            && self.backend.are_rules_current(rules, self.user.signed, *user)
-        {
-            return authority.clone();
+    #[inline]
+    pub(super) fn with_rules<T>(&self, read: impl FnOnce(&KnownRules) -> T) -> T {
+        let mut cached = self.rules.0.lock().unwrap_or_else(PoisonError::into_inner);
+        match &*cached {
+            Some(known) if self.backend.are_rules_current(&known.rules, self.user.signed, known.user) => {
+                read(known)
+            }
+            _ => {
+                let current = self.current_rules(cached.take());
+                read(cached.insert(current))
+            }
         }
+    }
 
+    /// Keeps the earlier authority if the privileges are the same, because cached plans depend on its identity.
+    #[cold]
+    fn current_rules(&self, earlier: Option<KnownRules>) -> KnownRules {
         let (rules, user) = self.backend.rules_for(self.user.signed);
-        let authority = Arc::new(authority_of(&rules, user));
-        *cached = Some((rules, user, authority.clone()));
-        authority
+        let same = earlier.filter(|earlier| earlier.user == user && earlier.rules.has_access_of(&rules));
+        let authority = same.map_or_else(|| Arc::new(authority_of(&rules, user)), |same| same.authority);
+        KnownRules { rules, user, authority }
     }
 
     /// The commands name only the attributes that change, so they keep a concurrent change of the others. They carry no plain password.

@@ -2,11 +2,12 @@
 
 use super::forwarded::Worker;
 use super::reader::Reader;
-use super::roles::AuthorityCache;
+use super::roles::RulesCache;
 use crate::options::SqlOptions;
 use bytes::Bytes;
 use futures_util::future::BoxFuture;
 use std::net::IpAddr;
+use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 use std::time::Duration;
@@ -40,39 +41,61 @@ pub(crate) struct User {
 
 impl User {
     pub(crate) fn context(self, within: Duration) -> RequestContext {
-        let (deadline, trace) = (Instant::now() + within, current_trace_context());
-        RequestContext { deadline, trace, user: self.signed, from: Some(self.from) }
+        self.context_until(Instant::now() + within)
+    }
+
+    fn context_until(self, deadline: Instant) -> RequestContext {
+        RequestContext { deadline, trace: current_trace_context(), user: self.signed, from: Some(self.from) }
     }
 }
 
-/// The database for one session or job.
+/// The database for one session or job. Clones share it.
 #[derive(Clone)]
-pub(crate) struct Source {
+pub(crate) struct Source(Arc<SourceState>);
+
+pub(crate) struct SourceState {
     pub(crate) backend: Arc<dyn Backend>,
     pub(crate) user: User,
-    pub(crate) authority: AuthorityCache,
-    pub(super) options: Arc<SqlOptions>,
+    pub(crate) rules: RulesCache,
+    pub(super) options: SqlOptions,
     /// The latest time that was returned.
-    pub(super) last: Arc<AtomicI64>,
+    pub(super) last: AtomicI64,
     /// Set if its session runs forwarded statements.
-    pub(super) worker: Option<Arc<Worker>>,
+    pub(super) worker: Option<Worker>,
+    created: Instant,
+}
+
+impl Deref for Source {
+    type Target = SourceState;
+
+    fn deref(&self) -> &SourceState {
+        &self.0
+    }
 }
 
 impl Source {
     pub(crate) fn new(backend: Arc<dyn Backend>, user: User, options: SqlOptions) -> Self {
-        Self {
-            backend,
-            user,
-            authority: AuthorityCache::default(),
-            options: Arc::new(options),
-            last: Arc::default(),
-            worker: None,
-        }
+        Self::with_worker(backend, user, options, None)
     }
 
-    /// This source, for a session that runs forwarded statements.
-    pub(crate) fn for_worker(self) -> Self {
-        Self { worker: Some(Arc::default()), ..self }
+    /// The source of a session that runs forwarded statements.
+    pub(crate) fn for_worker(backend: Arc<dyn Backend>, user: User, options: SqlOptions) -> Self {
+        Self::with_worker(backend, user, options, Some(Worker::default()))
+    }
+
+    fn with_worker(
+        backend: Arc<dyn Backend>,
+        user: User,
+        options: SqlOptions,
+        worker: Option<Worker>,
+    ) -> Self {
+        let (rules, last, created) = (RulesCache::default(), AtomicI64::default(), Instant::now());
+        Self(Arc::new(SourceState { backend, user, rules, options, last, worker, created }))
+    }
+
+    /// The context of a request that never waits. Its deadline has passed.
+    pub(super) fn immediate_context(&self) -> RequestContext {
+        self.user.context_until(self.created)
     }
 
     /// Starts a forwarded statement, which its origin has sent at this time.
@@ -258,7 +281,7 @@ impl Transactions for Source {
     }
 
     fn is_in_recovery(&self) -> bool {
-        self.backend.is_read_only()
+        self.with_rules(|known| known.rules.check_writable().is_err())
     }
 
     fn reference_copies(&self) -> Option<&ReferenceCopies> {

@@ -45,13 +45,17 @@ pub(crate) fn timed_out() -> SqlError {
 }
 
 impl Watch for Limits {
-    fn check(&self, bytes: usize) -> Result<()> {
+    fn check_cancelled(&self) -> Result<()> {
         if self.until.is_some_and(|until| Instant::now() >= until) {
             return Err(timed_out());
         }
         if self.is_cancelled.as_ref().is_some_and(|flag| flag.load(Ordering::Relaxed)) {
             return Err(SqlError::canceled());
         }
+        Ok(())
+    }
+
+    fn check_memory(&self, bytes: usize) -> Result<()> {
         self.backend.check_memory(bytes as u64).map_err(node_out_of_memory)
     }
 

@@ -13,6 +13,7 @@ use crate::kv::store::User;
 use crate::kv::watch::Limits;
 use futures_util::future::BoxFuture;
 use ractor::ActorRef;
+use std::pin::pin;
 use std::sync::Arc;
 use tokio::time::{Instant, sleep_until};
 use trandb_api::boxed;
@@ -52,14 +53,19 @@ struct Scope {
 }
 
 impl Scope {
-    fn run<'a, F: Future + Send + 'a>(self: Arc<Self>, work: impl FnOnce() -> F) -> BoxFuture<'a, F::Output> {
-        let work = watched(self.watch.clone(), self.zone.within(boxed(work)));
-        Box::pin(async move { self.cpu.run(work).await })
+    fn run<'a, F: Future + Send + 'a>(
+        self: Arc<Self>,
+        work: impl FnOnce() -> F + Send + 'a,
+    ) -> BoxFuture<'a, F::Output> {
+        boxed(|| async move {
+            let work = pin!(work());
+            self.cpu.run(watched(self.watch.clone(), self.zone.within(work))).await
+        })
     }
 
     fn run_if_any<'a, F: Future + Send + 'a>(
         scope: Option<Arc<Self>>,
-        work: impl FnOnce() -> F,
+        work: impl FnOnce() -> F + Send + 'a,
     ) -> BoxFuture<'a, F::Output> {
         match scope {
             Some(scope) => scope.run(work),
@@ -169,7 +175,7 @@ impl ClientSession {
         client: &'a mut dyn Client,
         text: &'a str,
     ) -> BoxFuture<'a, Result<(), End>> {
-        self.scope.clone().run(|| async move {
+        self.scope.clone().run(move || async move {
             if self.begin_step()? {
                 self.close_statement("");
                 self.close_portal("");
@@ -194,7 +200,7 @@ impl ClientSession {
         text: &'a str,
         type_oids: &'a [u32],
     ) -> BoxFuture<'a, Result<(), End>> {
-        self.scope.clone().run(|| async move {
+        self.scope.clone().run(move || async move {
             if !self.begin_step()? {
                 return Ok(());
             }
@@ -211,7 +217,7 @@ impl ClientSession {
         text: &'a str,
         hints: &'a [Hint],
     ) -> BoxFuture<'a, Result<(), End>> {
-        self.scope.clone().run(|| async move {
+        self.scope.clone().run(move || async move {
             if !self.begin_step()? {
                 return Ok(());
             }
@@ -225,12 +231,12 @@ impl ClientSession {
     pub fn bind<'a>(
         &'a mut self,
         client: &'a mut dyn Client,
-        binding: Binding,
+        binding: Binding<'a>,
     ) -> BoxFuture<'a, Result<(), End>> {
-        let prepared = self.statement(&binding.statement);
+        let prepared = self.statement(binding.statement);
         let is_trivial = prepared.as_ref().is_ok_and(|prepared| binding.is_trivial(&prepared.params));
         let scope = (!is_trivial).then(|| self.scope.clone());
-        Scope::run_if_any(scope, || async move {
+        Scope::run_if_any(scope, move || async move {
             if !self.begin_step()? {
                 return Ok(());
             }
@@ -254,7 +260,7 @@ impl ClientSession {
         rows_max: Option<usize>,
         is_last: bool,
     ) -> BoxFuture<'a, Result<(), End>> {
-        self.scope.clone().run(|| async move {
+        self.scope.clone().run(move || async move {
             if !self.begin_step()? {
                 return Ok(());
             }
@@ -270,7 +276,7 @@ impl ClientSession {
         client: &'a mut dyn Client,
         call: FunctionCall,
     ) -> BoxFuture<'a, Result<(), End>> {
-        self.scope.clone().run(|| async move {
+        self.scope.clone().run(move || async move {
             if !self.begin_step()? {
                 return Ok(());
             }
@@ -301,7 +307,7 @@ impl ClientSession {
         client: &'a mut dyn Client,
         error: SqlError,
     ) -> BoxFuture<'a, Result<(), End>> {
-        self.scope.clone().run(|| self.end_step(client, Err(error.into())))
+        self.scope.clone().run(move || self.end_step(client, Err(error.into())))
     }
 
     /// Ends the batch, and commits its implicit transaction.
@@ -309,7 +315,7 @@ impl ClientSession {
     pub fn sync<'a>(&'a mut self, client: &'a mut dyn Client) -> BoxFuture<'a, Result<(), End>> {
         // It runs SQL only to commit.
         let scope = self.runner.session.has_implicit_transaction().then(|| self.scope.clone());
-        Scope::run_if_any(scope, || async move {
+        Scope::run_if_any(scope, move || async move {
             self.runner.check_terminated()?;
             self.end_batch(client).await
         })
@@ -341,11 +347,7 @@ impl ClientSession {
         let Some(limit) = (if is_idle { known.idle_session_timeout } else { known.idle_timeout }) else {
             return input.await;
         };
-        self.runner
-            .timer
-            .limit(|| limit, std::pin::pin!(input))
-            .await
-            .unwrap_or_else(|| Err(idle_too_long(is_idle)))
+        self.runner.timer.limit(|| limit, pin!(input)).await.unwrap_or_else(|| Err(idle_too_long(is_idle)))
     }
 
     /// Whether it listens to a channel and has no open transaction, so that it can receive notifications.

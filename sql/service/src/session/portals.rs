@@ -30,11 +30,11 @@ pub enum Parameter {
 
 /// The definition of a portal.
 #[derive(Debug, Default)]
-pub struct Binding {
+pub struct Binding<'a> {
     /// Empty for the unnamed portal.
-    pub portal: String,
+    pub portal: &'a str,
     /// Empty for the unnamed statement.
-    pub statement: String,
+    pub statement: &'a str,
     /// One for each parameter of the statement.
     pub parameters: Vec<Parameter>,
     /// Passed to the client with each row: none, one for all columns, or one for each.
@@ -46,7 +46,7 @@ fn is_plain(ty: Type) -> bool {
     ty.is_integer() || matches!(ty, Type::Bool | Type::Text | Type::Varchar)
 }
 
-impl Binding {
+impl Binding<'_> {
     /// Whether its parameters, of these types, are quick to read and depend on no setting.
     pub(super) fn is_trivial(&self, types: &[Type]) -> bool {
         let bytes = |parameter: &Parameter| match parameter {
@@ -198,8 +198,9 @@ impl Portals {
     pub(super) fn close(&mut self, session: &mut Session, name: &str) {
         if !name.is_empty() {
             session.close_cursor(name);
-        } else if let Some(portal) = self.portal.take() {
+        } else if let Some(portal) = &self.portal {
             portal.close(session);
+            self.portal = None;
         }
     }
 
@@ -284,7 +285,7 @@ impl Portals {
         &mut self,
         session: &mut Session,
         prepared: Arc<Prepared>,
-        binding: Binding,
+        binding: Binding<'_>,
         encoding: Encoding,
     ) -> Result<()> {
         let Binding { portal: name, statement, parameters, format_codes } = binding;
@@ -313,7 +314,7 @@ impl Portals {
                     Err(error) => Err(error),
                 },
             };
-            params.push(value.map_err(|error| match name.as_str() {
+            params.push(value.map_err(|error| match name {
                 "" => error.context(format!("unnamed portal parameter ${}", at + 1)),
                 name => error.context(format!("portal \"{name}\" parameter ${}", at + 1)),
             })?);
@@ -330,11 +331,10 @@ impl Portals {
 
         let portal = session.new_portal(prepared, params, format_codes);
         if !name.is_empty() {
-            return session.add_portal(name, portal);
+            return session.add_portal(name.to_owned(), portal);
         }
-        if let Some(replaced) = self.portal.replace(portal) {
-            replaced.close(session);
-        }
+        self.close(session, "");
+        self.portal = Some(portal);
         Ok(())
     }
 

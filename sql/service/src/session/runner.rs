@@ -240,6 +240,7 @@ impl Runner {
         // This clears earlier cancellations, so it must happen before other sessions see the statement.
         let limits = Limits::of_statement(&self.backend, &self.session);
         self.statement_deadline = limits.until;
+        self.session.note_arrival();
         self.registered.update(&self.session, Some(prepared));
         let (span, trace) = self.span(prepared.kind());
         let meter = (!span.is_disabled() && trace.is_some_and(|trace| trace.sampled)).then(WaitMeter::begin);
@@ -254,6 +255,7 @@ impl Runner {
                 pin!(self.execute_in_time(&shared, limits, prepared, params, is_only_statement, receiver));
             metered(meter.clone(), statement).instrument(span.clone()).await
         };
+        self.session.forget_arrival();
         if !matches!(result, Ok(StatementResult::CopyIn(_))) {
             record_waits();
         }

@@ -36,8 +36,13 @@ impl Session {
         if self.forwarded.is_some() || self.is_nested() {
             return;
         }
-        let (signed_in, roles, mut renames) =
-            (self.shared.database.authority(), &self.settings.roles, BTreeMap::new());
+        let (signed_in, roles) = (self.shared.database.authority(), &self.settings.roles);
+        let login = signed_in.user();
+        let is_renamed = !login.is_empty() && (login != roles.login || login != self.user);
+        if !is_renamed && roles.chosen.is_empty() {
+            return;
+        }
+        let mut renames = BTreeMap::new();
         if !roles.chosen.is_empty() {
             let directory = self.authority().directory(&self.cached_catalog());
             for (old, id) in &roles.chosen {
@@ -45,8 +50,7 @@ impl Session {
                 renames.extend(new.map(|new| (old.clone(), new.clone())));
             }
         }
-        let login = signed_in.user();
-        if !login.is_empty() && (login != roles.login || login != self.user) {
+        if is_renamed {
             renames.insert(roles.login.clone(), login.to_owned());
             login.clone_into(&mut self.user);
         }

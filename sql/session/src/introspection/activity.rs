@@ -73,7 +73,7 @@ impl Session {
 
     /// Updates that entry before a statement runs, or with none when the session waits for its client.
     pub fn update_activity(&self, activity: &mut Activity, running: Option<&Prepared>) {
-        let now = self.shared.database.now();
+        let now = self.batch.statement_time.unwrap_or_else(|| self.shared.database.now());
         activity.state_changed = now;
         activity.transaction_started = self.open.as_ref().map(|open| open.now).or(running.map(|_| now));
         activity.state = match (running, self.status()) {

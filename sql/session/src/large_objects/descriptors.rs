@@ -6,11 +6,11 @@
 use super::objects::{Requirement, find_large_object, open_storage, with_new_version};
 use super::storage::{Storage, missing};
 use crate::{Open, Session};
-use std::collections::BTreeMap;
 use trandb_sql_catalog::definitions::{LargeObjectStore, Privileges};
 use trandb_sql_catalog::large_objects::{LargeObject, PRIVILEGES};
 use trandb_sql_catalog::store::{Begin, ReadAt, Snapshot};
 use trandb_sql_exec::kv::SqlTransaction;
+use trandb_sql_exec::lazy::LazyMap;
 use trandb_sql_types::error::{Result, SqlError, state};
 
 /// Opening more descriptors in one transaction fails with `54000`. JDBC keeps one open for each `Blob` that it has read.
@@ -45,7 +45,7 @@ impl Descriptor {
 }
 
 #[derive(Default)]
-pub(crate) struct Descriptors(BTreeMap<i64, Descriptor>);
+pub(crate) struct Descriptors(LazyMap<i64, Descriptor>);
 
 fn invalid_descriptor(fd: i64) -> SqlError {
     SqlError::new(state::UNDEFINED_OBJECT, format!("invalid large-object descriptor: {fd}"))

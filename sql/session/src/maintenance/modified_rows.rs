@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use trandb_sql_catalog::definitions::{Catalog, ObjectId, TEMPORARY, Table, is_due};
+use trandb_sql_exec::lazy::LazyMap;
 
 /// The least time between two attempts to analyze a table.
 const INTERVAL_MICROS: u64 = 60_000_000;
@@ -12,7 +13,7 @@ const INTERVAL_MICROS: u64 = 60_000_000;
 pub(crate) struct UncommittedRows {
     changed: Vec<(ObjectId, u64)>,
     /// The committed changes that its `ANALYZE` has covered.
-    analyzed: BTreeMap<ObjectId, u64>,
+    analyzed: LazyMap<ObjectId, u64>,
 }
 
 impl UncommittedRows {
@@ -44,13 +45,13 @@ impl ModifiedRows {
         self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    pub(crate) fn publish(&self, committed: UncommittedRows) {
-        for (table, rows) in committed.analyzed {
+    pub(crate) fn publish(&self, committed: &UncommittedRows) {
+        for (&table, &rows) in committed.analyzed.iter() {
             if let Some(count) = self.counts().get_mut(&table) {
                 count.rows = count.rows.saturating_sub(rows);
             }
         }
-        committed.changed.into_iter().for_each(|(table, rows)| self.add(table, rows));
+        committed.changed.iter().for_each(|&(table, rows)| self.add(table, rows));
     }
 
     /// Notes that a transaction analyzes a table. Once it commits, the changes so far need no automatic `ANALYZE`.

@@ -8,6 +8,7 @@ use crate::errors::failed;
 use crate::schema::table_locks::wait::Wait;
 use crate::schema::table_locks::weak::take_weak_locks;
 use crate::settings::{Known, show_fields};
+use crate::statement_result::count_in;
 use crate::{Session, StatementResult};
 use futures_util::future::BoxFuture;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
@@ -527,9 +528,7 @@ impl Session {
         let rows = result.as_ref().ok().map(|answer| match answer {
             StatementResult::Rows { rows, taken, .. } => rows.len() as u64 + taken,
             StatementResult::CopyOut { messages, .. } => messages.len() as u64,
-            StatementResult::Done(tag) => {
-                tag.rsplit(' ').next().and_then(|count| count.parse().ok()).unwrap_or(0)
-            }
+            StatementResult::Done(tag) => count_in(tag).unwrap_or(0),
             StatementResult::Empty | StatementResult::CopyIn(_) => 0,
         });
         let plans = prepared.plans.swap(0, Ordering::Relaxed);

@@ -8,7 +8,7 @@ use futures_util::FutureExt;
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::Routine;
 use trandb_sql_catalog::store::Begin;
-use trandb_sql_exec::kv::{KvTransaction, NO_DATABASE};
+use trandb_sql_exec::kv::NO_DATABASE;
 use trandb_sql_exec::operators::{Host, Invocation};
 use trandb_sql_expr::functions::Environment;
 use trandb_sql_expr::functions::environment::DetachedSession;
@@ -38,7 +38,8 @@ pub(crate) fn detached_session(environment: &Environment) -> Box<dyn DetachedSes
     }
     session.acting = Some(environment.authority.clone());
     (session.nesting.frame.depth, session.nesting.is_catalog_fixed) = (environment.frame.depth, true);
-    let store = session.store_on(KvTransaction::detached(session.shared.database.clone()), false);
+    let mut store = session.unstarted_store(false);
+    store.detach();
     session.adopt(store, Begin { read_only: true, ..Begin::default() }, environment.catalog.clone(), false);
     Box::new(session)
 }

@@ -46,7 +46,7 @@ impl Host for Session {
     }
 
     fn changes_schema(&self) -> bool {
-        self.open.as_ref().is_some_and(Open::changes_schema)
+        self.open.as_deref().is_some_and(Open::changes_schema)
     }
 
     fn logs_changes(&self, table: &Arc<Table>) -> bool {

@@ -5,7 +5,7 @@ use crate::planning::demand::Demand;
 use crate::planning::explain_options::analyzed;
 use crate::statement::explain::analyze_nested;
 use crate::statement::start::Ready;
-use crate::statement_result::{Outcome, Typed};
+use crate::statement_result::{Outcome, Typed, count_in};
 use crate::transaction::predecessors::{admits_predecessors, is_pipelined};
 use crate::{Prepared, Session, StatementResult};
 use futures_util::future::BoxFuture;
@@ -174,11 +174,7 @@ impl Session {
             StatementResult::Rows { fields, rows, .. } => {
                 Outcome { count: Some(rows.len() as u64), rows: Some((fields, rows)), is_change }
             }
-            StatementResult::Done(tag) => Outcome {
-                count: tag.rsplit(' ').next().and_then(|count| count.parse().ok()),
-                rows: None,
-                is_change,
-            },
+            StatementResult::Done(tag) => Outcome { count: count_in(&tag), rows: None, is_change },
             _ => Outcome::default(),
         })
     }

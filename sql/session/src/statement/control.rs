@@ -250,7 +250,7 @@ impl Session {
     }
 
     pub(crate) fn explicit(&mut self, what: &str) -> Result<&mut Open> {
-        let open = self.open.as_mut().filter(|open| !open.is_implicit);
+        let open = self.open.as_deref_mut().filter(|open| !open.is_implicit);
         open.ok_or_else(|| {
             SqlError::new(
                 state::NO_ACTIVE_SQL_TRANSACTION,
@@ -306,6 +306,8 @@ impl Session {
         is_autocommit: bool,
         receiver: Option<&mut dyn Receiver>,
     ) -> Result<StatementResult> {
+        // The arguments are evaluated first.
+        self.forget_arrival();
         let (prepared, values) = self.named(name, arguments).await?;
         let Some(statement) = &prepared.statement else { return Ok(StatementResult::Empty) };
         self.in_transaction(&prepared, statement, &values, is_autocommit, receiver).await

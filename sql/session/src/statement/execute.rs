@@ -135,6 +135,12 @@ impl Session {
             self.query.take_if(|_| is_outermost);
             match statement {
                 Statement::Query(_) | Statement::Dml(_) if result.is_ok() => self.follow_chosen_role(),
+                Statement::Transaction(Transaction::Begin(_) | Transaction::Commit)
+                    if result.is_ok() && self.acting.is_none() && self.settings.roles.chosen.is_empty() =>
+                {
+                    self.authority_among(&self.shared.database.authority());
+                    self.follow_chosen_role();
+                }
                 _ => self.follow_role(),
             }
             self.note_failure(result)

@@ -84,9 +84,9 @@ impl Session {
             let count = boxed(|| invalidate(self, (prepared, statement), *query, params)).await?;
             return Ok(StatementResult::Done(format!("UPDATE {count}")));
         }
-        let mut ready = None;
+        let mut slot = None;
         let (ready, Executed { rows, count, taken, suspended }) =
-            self.plan_and_run((prepared, &mut ready), statement, params, receiver).await?;
+            self.plan_and_run((prepared, &mut slot), statement, params, receiver).await?;
         let is_outermost = !self.is_nested();
         if let Some(open) = self.open.as_mut().filter(|open| is_outermost && !open.is_implicit)
             && open.store.validates_reads()
@@ -95,15 +95,23 @@ impl Session {
         }
 
         let tag = command_tag(&ready.planned, count);
-        let Some(rows) = rows else { return Ok(StatementResult::Done(tag)) };
-        if let Statement::Declare(declared) = statement {
-            let (opened, environment) =
-                ((ready.planned.fields().to_vec(), rows, suspended), ready.environment.clone());
-            return boxed(|| self.declare(declared, prepared.full_text(), opened, environment)).await;
+        let result = match (rows, statement) {
+            (None, _) => StatementResult::Done(tag),
+            (Some(rows), Statement::Declare(declared)) => {
+                let (opened, environment) =
+                    ((ready.planned.fields().to_vec(), rows, suspended), ready.environment.clone());
+                return boxed(|| self.declare(declared, prepared.full_text(), opened, environment)).await;
+            }
+            (Some(rows), _) => {
+                self.routines.suspended = suspended;
+                let names = ready.plans.summary.shows_names.then(|| ready.environment.clone());
+                StatementResult::Rows { fields: ready.plans.shared_fields(), rows, tag, names, taken }
+            }
+        };
+        if let Some(ready) = slot.filter(|_| is_outermost) {
+            self.spare_environment.keep(ready.environment);
         }
-        self.routines.suspended = suspended;
-        let names = ready.plans.summary.shows_names.then(|| ready.environment.clone());
-        Ok(StatementResult::Rows { fields: ready.plans.shared_fields(), rows, tag, names, taken })
+        Ok(result)
     }
 
     /// Runs a function's query or change, which needs no command tag, in the open transaction. `ready` keeps its plan for the next

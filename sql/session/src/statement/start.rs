@@ -100,7 +100,8 @@ impl Session {
         let shares_environment = self.is_nested() && !is_new && self.nesting.frame.cursor_row.is_none();
         let environment = match shares_environment {
             true => self.function_environment(authority, catalog),
-            false => Arc::new(self.environment_as(authority, catalog)),
+            false if self.is_nested() => Arc::new(self.environment_as(authority, catalog)),
+            false => self.statement_environment(authority, catalog),
         };
         let planned = self.plan_for(&plans, params, &environment)?;
         if !Arc::ptr_eq(&planned, &plans.generic) {
@@ -123,7 +124,7 @@ impl Session {
     /// The lease of the node's catalog, if the transaction has that catalog and its next statement can keep it.
     #[inline]
     fn catalog_lease(&self) -> Option<CatalogLease> {
-        let Open { catalog, written_by, has_new_catalog, .. } = self.open.as_ref()?;
+        let Open { catalog, written_by, has_new_catalog, .. } = self.open.as_deref()?;
         let is_committed = !has_new_catalog
             && self.nesting.shared_catalog.is_none()
             && catalog.version == written_by.version

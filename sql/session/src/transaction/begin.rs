@@ -9,7 +9,7 @@ use std::sync::{Arc, PoisonError};
 use trandb_sql_catalog::definitions::Catalog;
 use trandb_sql_catalog::store::{Begin, Isolation, ReadAt, ReadScope};
 use trandb_sql_exec::kv::catalog::load;
-use trandb_sql_exec::kv::{KvTransaction, SessionLink, SqlTransaction};
+use trandb_sql_exec::kv::{SessionLink, SqlTransaction};
 use trandb_sql_types::error::{Result, SqlError, state};
 
 impl Session {
@@ -106,19 +106,20 @@ impl Session {
 
     /// Begins a transaction with the session's locks, memory account and temporary tables.
     pub(crate) async fn begin_store(&self, begin: Begin) -> Result<Box<SqlTransaction>> {
-        let mut kv = KvTransaction::begin(self.shared.database.clone(), begin).await?;
-        kv.record_tokens(self.used_tokens.clone());
-        Ok(self.store_on(kv, begin.read_scope.is_none() || !self.temporary.is_empty()))
+        let mut store = self.unstarted_store(begin.read_scope.is_none() || !self.temporary.is_empty());
+        store.start(begin, self.used_tokens.clone()).await?;
+        Ok(store)
     }
 
-    pub(crate) fn store_on(&self, kv: KvTransaction, needs_temporary: bool) -> Box<SqlTransaction> {
+    /// See [`SqlTransaction::of_session`].
+    pub(crate) fn unstarted_store(&self, needs_temporary: bool) -> Box<SqlTransaction> {
         let link = SessionLink {
             account: self.account.clone(),
             is_cancelled: self.is_cancelled.clone(),
             locks: self.locks.clone(),
         };
         SqlTransaction::of_session(
-            kv,
+            self.shared.database.clone(),
             link,
             self.shared.clone(),
             needs_temporary.then(|| self.temporary.rows.clone()),
@@ -137,31 +138,38 @@ impl Session {
         let is_stale = begin.at.is_some() && !catalog.is_past();
         let validates_reads =
             begin.isolation == Isolation::Serializable && !begin.read_only && begin.read_scope.is_none();
-        store.locks.tables = std::mem::take(&mut self.parse_locks);
+        std::mem::swap(&mut store.locks.tables, &mut self.parse_locks);
         store.locks.tables.weak.validate_reads(validates_reads);
-        self.open = Some(Open {
-            store,
-            begin,
-            validates_reads,
-            is_implicit,
-            has_run: false,
-            now: self.shared.database.now(),
-            first_catalog: is_stale.then(|| catalog.clone()),
-            written_by: catalog.clone(),
-            catalog,
-            has_new_catalog: begin.at.is_some() && !is_stale,
-            changed: self.no_changes.clone(),
-            logged: Default::default(),
-            ddl: Default::default(),
-            savepoints: Vec::new(),
-            descriptors: Default::default(),
-            channel_actions: ChannelActions::default(),
-            notification_memory: None,
-            deferred: Arc::default(),
-            modified_rows: UncommittedRows::default(),
-            settings: self.settings.clone(),
-            session_settings: self.settings.clone(),
-        });
+        self.spare_environment.follow(&catalog);
+        self.open = Some(Box::write(
+            Box::new_uninit(),
+            Open {
+                store,
+                begin,
+                validates_reads,
+                is_implicit,
+                has_run: false,
+                now: self.batch.transaction_time.take().unwrap_or_else(|| self.shared.database.now()),
+                first_catalog: is_stale.then(|| catalog.clone()),
+                written_by: catalog.clone(),
+                catalog,
+                has_new_catalog: begin.at.is_some() && !is_stale,
+                changed: self.no_changes.clone(),
+                logged: Default::default(),
+                ddl: Default::default(),
+                savepoints: Vec::new(),
+                descriptors: Default::default(),
+                channel_actions: ChannelActions::default(),
+                notification_memory: None,
+                deferred: match is_implicit && begin.read_scope.is_some() {
+                    true => self.spare_environment.nothing_deferred.clone(),
+                    false => Arc::default(),
+                },
+                modified_rows: UncommittedRows::default(),
+                settings: self.settings.clone(),
+                session_settings: self.settings.clone(),
+            },
+        ));
     }
 
     /// Fails in a transaction block. Otherwise the statement commits when it ends, even if others follow in its batch.

@@ -30,7 +30,7 @@ fn require_whole_reads(locks: &WeakLocks, announced: Option<&Announcement>, cata
 impl Session {
     /// Checks the table locks of a transaction that has written nothing. A single query has checked its reads already.
     pub(super) async fn check_read_locks(&mut self) -> Result<()> {
-        let Some(Open { store, .. }) = &self.open else { return Ok(()) };
+        let Some(Open { store, .. }) = self.open.as_deref() else { return Ok(()) };
         let held = &store.locks.tables;
         if held.is_empty() || store.is_single_statement() && !held.has_grants() {
             return Ok(());

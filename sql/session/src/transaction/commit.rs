@@ -2,7 +2,6 @@
 
 use super::constraints::explain_conflict;
 use super::dropped_databases::drop_slots_of;
-use crate::open_transaction::DdlState;
 use crate::schema::online::Staged;
 use crate::schema::online::discard::discard_staged;
 use crate::schema::placement::wait_for_placement;
@@ -48,7 +47,7 @@ impl Session {
         if self.open.as_ref().is_some_and(|open| !open.deferred.is_empty()) {
             Box::pin(self.run_deferred_checks(true)).await?;
         }
-        if self.open.as_ref().is_some_and(Open::writes) {
+        if self.open.as_deref().is_some_and(Open::writes) {
             lock_written_tables(self).await?;
             // It counts as running before it looks at the catalog. So it either sees a revocation, or that waits for it.
             // A schema change locks the catalog's version instead.
@@ -80,23 +79,12 @@ impl Session {
         self.is_failed = false;
         let changes_schema = open.changes_schema();
         let dropped_databases = if changes_schema { open.dropped_databases() } else { Vec::new() };
-        let to_place = open.keyspaces_to_place();
-        let Open {
-            mut store,
-            is_implicit,
-            ddl: DdlState { keyspaces, staged, .. },
-            has_new_catalog,
-            catalog,
-            settings,
-            session_settings,
-            channel_actions,
-            modified_rows,
-            ..
-        } = open;
-        let settled = store.prepare_commit(&keyspaces.dropped).await;
+        let to_place = changes_schema.then(|| open.keyspaces_to_place()).filter(|names| !names.is_empty());
+        let mut store = open.store;
+        let settled = store.prepare_commit(&open.ddl.keyspaces.dropped).await;
         let mut tables = std::mem::take(&mut store.locks.tables);
         // An implicit transaction is retried after a conflict. If a predecessor is lost, others may have taken the keys derived from it.
-        let new = if is_implicit || store.has_predecessors() { Vec::new() } else { store.take_new() };
+        let new = if open.is_implicit || store.has_predecessors() { Vec::new() } else { store.take_new() };
         let done = match settled {
             Ok(()) => SqlTransaction::commit(store).await,
             Err(error) => {
@@ -106,65 +94,69 @@ impl Session {
         };
         drop(running);
         tables.end_uses();
-        let database = catalog.placement_id();
+        let database = open.catalog.placement_id();
         if let Err(error) = done {
             self.publish_counts(database, Event::Rollback);
             let error = Box::pin(explain_conflict(&self.shared, error, new)).await;
-            self.settings.restore(settings);
+            self.settings.restore(open.settings);
             self.cursors.end_transaction(false);
             if changes_schema {
                 self.shared.database.wait_for_nodes().await;
             }
             let is_unknown = error.state() == state::STATEMENT_COMPLETION_UNKNOWN;
-            if is_unknown && !channel_actions.notifications.is_empty() {
+            if is_unknown && !open.channel_actions.notifications.is_empty() {
                 self.report_lost_notifications();
             }
             // If the outcome is unknown, the new keyspaces may be in use.
             if !is_unknown {
-                self.drop_keyspaces(keyspaces.made).await;
+                self.drop_keyspaces(open.ddl.keyspaces.made).await;
             } else if let Some(mut companion) = tables.companion.take() {
                 // The commit may still take effect. Its locks stay until it is decided, and their next waiter updates the catalog.
                 companion.abort().await;
             }
-            self.clean_up(staged, tables).await;
+            self.clean_up(open.ddl.staged, tables).await;
             return Err(error);
         }
-        self.has_new_settings |= self.settings.all() != session_settings.all();
-        self.settings.restore(session_settings);
+        self.has_new_settings |= self.settings.all() != open.session_settings.all();
+        self.settings.restore(open.session_settings);
         self.cursors.end_transaction(true);
-        let catalog = if has_new_catalog { self.temporary.keep(catalog) } else { catalog };
+        let catalog = open.has_new_catalog.then(|| self.temporary.keep(open.catalog.clone()));
         self.temporary.committed();
-        if has_new_catalog {
-            self.shared.changed(catalog.clone());
+        if let Some(catalog) = catalog {
+            self.shared.changed(catalog);
         }
-        self.shared.node.modified_rows.publish(modified_rows);
+        self.shared.node.modified_rows.publish(&open.modified_rows);
         self.publish_counts(database, Event::Commit);
         if changes_schema {
             let expired = self.shared.database.wait_for_nodes();
-            Box::pin(join(expired, self.drop_keyspaces(keyspaces.dropped))).await;
-        } else {
-            self.drop_keyspaces(keyspaces.dropped).await;
+            Box::pin(join(expired, self.drop_keyspaces(open.ddl.keyspaces.dropped))).await;
+        } else if !open.ddl.keyspaces.dropped.is_empty() {
+            Box::pin(self.drop_keyspaces(open.ddl.keyspaces.dropped)).await;
         }
-        release_table_locks(self, tables).await;
+        release_table_locks(self, &mut tables).await;
+        // The next transaction reuses their memory.
+        self.parse_locks = tables;
         if !dropped_databases.is_empty()
             && let Err(error) = Box::pin(drop_slots_of(&self.shared, &dropped_databases)).await
         {
             self.notices
                 .push(("WARNING", format!("the database's replication slots were not dropped: {error}")));
         }
-        self.apply_channel_actions(channel_actions).await;
-        if !to_place.is_empty() {
+        if open.channel_actions.mark() != (0, 0) {
+            Box::pin(self.apply_channel_actions(open.channel_actions)).await;
+        }
+        if let Some(to_place) = to_place {
             Box::pin(wait_for_placement(self, &to_place)).await;
         }
         Ok(())
     }
 
     /// Discards the hidden objects of a transaction that has ended, and releases its table locks.
-    async fn clean_up(&mut self, staged: Vec<Staged>, tables: HeldTables) {
+    async fn clean_up(&mut self, staged: Vec<Staged>, mut tables: HeldTables) {
         if !staged.is_empty() {
             Box::pin(discard_staged(self, staged, true)).await;
         }
-        release_table_locks(self, tables).await;
+        release_table_locks(self, &mut tables).await;
     }
 
     /// Fails the transaction after an error outside of a statement, as if the statement had failed.

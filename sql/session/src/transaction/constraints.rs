@@ -93,7 +93,7 @@ impl Session {
 
     /// Checks before a commit that the transaction still has its locks, and writes its changes of the catalog.
     pub(super) async fn check_for_commit(&mut self) -> Result<()> {
-        if !self.open.as_ref().is_some_and(Open::writes) {
+        if !self.open.as_deref().is_some_and(Open::writes) {
             return self.check_read_locks().await;
         }
         if self.transaction().changes_schema() {

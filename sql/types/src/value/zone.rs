@@ -292,18 +292,18 @@ impl OwnZone {
     }
 
     /// Runs a future in it.
-    pub fn within<F: Unpin>(&self, inner: F) -> Within<F> {
-        Within { zone: self.clone(), inner }
+    pub fn within<F: Unpin>(&self, inner: F) -> Within<'_, F> {
+        Within { zone: self, inner }
     }
 }
 
 /// A future that runs in a session's zone.
-pub struct Within<F> {
-    zone: OwnZone,
+pub struct Within<'z, F> {
+    zone: &'z OwnZone,
     inner: F,
 }
 
-impl<F: Future + Unpin> Future for Within<F> {
+impl<F: Future + Unpin> Future for Within<'_, F> {
     type Output = F::Output;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {

@@ -49,28 +49,17 @@ impl KvTransaction {
         let is_pipelined = self.is_pipelined
             && !request.refuses_to_wait()
             && !request.involves(|keyspace| &**keyspace == CATALOG);
-        let takes_latest = !self.has_single_snapshot();
         let coordinator = match request {
             LockRequest::Rows { .. } => self.at_snapshot().await?,
             _ => self.coordinator().await?,
         };
         coordinator.set_pipelined(is_pipelined);
-        let local =
-            match request {
-                LockRequest::Keys { keyspace, keys: [key], lock, .. } => {
-                    coordinator.lock_local(keyspace, key, lock).map(|value| LockResult::Values(vec![value]))
-                }
-                LockRequest::Rows {
-                    keyspace, keys: [key], mode, filter: None, tries_latest: true, ..
-                } if takes_latest => coordinator
-                    .lock_local(keyspace, key, Lock::Present(mode))
-                    .map(|value| LockResult::Latest { value, is_locked: true }),
-                _ => None,
-            };
-        match local {
-            Some(locked) => Ok(locked),
-            None => coordinator.lock(request, &siblings).await.map_err(|error| lock_error(error, awaited)),
+        if let LockRequest::Keys { keyspace, keys: [key], lock, .. } = request
+            && let Some(value) = coordinator.lock_local(keyspace, key, lock)
+        {
+            return Ok(LockResult::Values(vec![value]));
         }
+        coordinator.lock(request, &siblings).await.map_err(|error| lock_error(error, awaited))
     }
 
     /// See [`Transaction::has_predecessors`](trandb_api::txn::Transaction::has_predecessors).

@@ -22,7 +22,7 @@ use snapshots::{Snapshots, StatementSnapshot};
 use std::sync::{Arc, LazyLock};
 use tokens::TokenRead;
 use trandb_api::txn::{self, BeginOptions, CommitCondition, Control, Transaction};
-use trandb_api::{Timestamp, TxnId};
+use trandb_api::{Timestamp, TxnId, boxed};
 use trandb_memory::Account;
 use trandb_sql_catalog::definitions::ObjectId;
 use trandb_sql_catalog::encoding::LARGE_VALUES;
@@ -88,10 +88,12 @@ impl Drop for KvTransaction {
 }
 
 impl KvTransaction {
-    fn new(database: Arc<dyn Database>, begin: Begin) -> Self {
+    /// [`Self::start`] must follow. It is large, so its owner first moves it to its place.
+    #[inline(always)]
+    pub(crate) fn unstarted(database: Arc<dyn Database>) -> Self {
         Self {
             database,
-            begin,
+            begin: Begin::default(),
             coordinator: None,
             query: None,
             is_detached: false,
@@ -121,24 +123,28 @@ impl KvTransaction {
 
     /// Begins a transaction.
     pub async fn begin(database: Arc<dyn Database>, begin: Begin) -> Result<Self> {
-        static CATALOG_NAME: LazyLock<KeyspaceName> = LazyLock::new(|| CATALOG.into());
-        if !begin.is_failed && database.keyspace_id(&CATALOG_NAME).is_none() {
-            database.create_catalog().await?;
-        }
-        let mut new = Self::new(database, begin);
-        let database = &new.database;
-        match begin.read_scope {
-            Some(scope) => new.query = Some(database.reader(scope, begin.at.map(ReadAt::timestamp))?),
-            None => new.forwarded = database.take_forwarded_commit(),
-        }
+        let mut new = Self::unstarted(database);
+        new.start(begin).await?;
         Ok(new)
     }
 
-    /// A transaction on a database that refuses every request. It has savepoints and cursors, but cannot read.
-    pub fn detached(database: Arc<dyn Database>) -> Self {
-        let mut new = Self::new(database, Begin::default());
-        new.is_detached = true;
-        new
+    pub(crate) async fn start(&mut self, begin: Begin) -> Result<()> {
+        static CATALOG_NAME: LazyLock<KeyspaceName> = LazyLock::new(|| CATALOG.into());
+        let database = &self.database;
+        if !begin.is_failed && database.keyspace_id(&CATALOG_NAME).is_none() {
+            database.create_catalog().await?;
+        }
+        self.begin = begin;
+        match begin.read_scope {
+            Some(scope) => self.query = Some(database.reader(scope, begin.at.map(ReadAt::timestamp))?),
+            None => self.forwarded = database.take_forwarded_commit(),
+        }
+        Ok(())
+    }
+
+    /// Replaces [`Self::start`] on a database that refuses every request. It then has savepoints and cursors, but cannot read.
+    pub(crate) fn detach(&mut self) {
+        self.is_detached = true;
     }
 
     pub(crate) fn database(&self) -> &Arc<dyn Database> {
@@ -160,7 +166,7 @@ impl KvTransaction {
 
     /// Charges its memory to a session's account instead of the user's, before its first request.
     pub(crate) fn charge_to(&mut self, account: &Account) {
-        self.account = self.query.is_none().then(|| account.clone());
+        self.account = Some(account.clone());
     }
 
     /// The other open transactions of its session.
@@ -218,18 +224,23 @@ impl KvTransaction {
         }
     }
 
+    #[inline]
+    pub(crate) fn has_coordinator(&self) -> bool {
+        self.coordinator.is_some()
+    }
+
     /// The coordinator, for an operation that needs no statement snapshot.
     async fn coordinator(&mut self) -> Result<&mut dyn Transaction> {
         if self.coordinator.is_none() {
-            Box::pin(self.begin_coordinator()).await?;
+            boxed(|| self.begin_coordinator()).await?;
         }
         Ok(&mut **self.coordinator.as_mut().expect("it has begun"))
     }
 
     /// The coordinator, for an operation that may read at the statement's snapshot or at a later time.
-    async fn at_snapshot(&mut self) -> Result<&mut dyn Transaction> {
+    pub(crate) async fn at_snapshot(&mut self) -> Result<&mut dyn Transaction> {
         if self.coordinator.is_none() {
-            Box::pin(self.begin_coordinator()).await?;
+            boxed(|| self.begin_coordinator()).await?;
         }
         if !self.begin_due_statement() {
             let at = self.coordinator().await?.snapshot().await.map_err(translated)?;

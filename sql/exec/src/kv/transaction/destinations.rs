@@ -35,6 +35,7 @@ enum Destination<'a> {
 }
 
 impl Destinations {
+    #[inline(always)]
     pub(super) fn new(
         kv: KvTransaction,
         resources: Option<Arc<dyn SessionResources>>,

@@ -4,9 +4,11 @@
 
 use super::SqlTransaction;
 use bytes::Bytes;
+use trandb_api::Immediate;
 use trandb_sql_catalog::store::{
     CATALOG, KeyspaceName, Lock, LockMode, PackedEntries, Range, ReadMode, stored_end,
 };
+use trandb_sql_types::error::Result;
 
 impl SqlTransaction {
     /// Whether the coordinator alone knows the keys of a keyspace, apart from buffered writes.
@@ -105,6 +107,15 @@ impl SqlTransaction {
         }
         let value = self.destinations.kv.lock_local(keyspace, key, lock)?;
         (value.is_none() || self.is_read_checked(keyspace, ReadMode::Current)).then_some(value)
+    }
+
+    /// Begins the coordinator, without which [`Self::lock_latest_local`] cannot succeed.
+    #[inline]
+    pub(crate) fn prepare_to_lock(&mut self, keyspace: &KeyspaceName) -> Immediate<'_, Result<()>> {
+        if self.destinations.kv.has_coordinator() || !self.is_in_cluster(keyspace, ReadMode::Snapshot) {
+            return Immediate::ready(Ok(()));
+        }
+        Immediate::waiting(|| async move { self.destinations.kv.at_snapshot().await.map(drop) })
     }
 
     /// [`Self::lock_ahead`] for the one row of a statement at `READ COMMITTED`, whose latest version serves instead of a snapshot.

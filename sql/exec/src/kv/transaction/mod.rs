@@ -27,7 +27,7 @@ pub use temporary_rows::TemporaryRows;
 pub use views::CursorView;
 
 use super::FlatRows;
-use crate::database::{Database, KvTransaction};
+use crate::database::{Database, KvTransaction, UsedTokens};
 use crate::lazy::{LazyMap, LazySet};
 use crate::locks::{Locks, TransactionLocks};
 use bytes::Bytes;
@@ -122,15 +122,20 @@ impl dyn Database + '_ {
     pub fn begin(&self, begin: Begin) -> BoxFuture<'static, Result<Box<SqlTransaction>>> {
         let database = self.to_shared();
         boxed(|| async move {
-            let kv = KvTransaction::begin(database, begin).await?;
-            Ok(SqlTransaction::new(Destinations::new(kv, None, None), None))
+            let mut store = SqlTransaction::new(database, None, None, None);
+            store.start(begin, None).await?;
+            Ok(store)
         })
     }
 }
 
 impl SqlTransaction {
-    #[inline]
-    fn new(destinations: Destinations, session: Option<SessionLink>) -> Box<Self> {
+    fn new(
+        database: Arc<dyn Database>,
+        session: Option<SessionLink>,
+        resources: Option<Arc<dyn SessionResources>>,
+        temporary: Option<TemporaryRows>,
+    ) -> Box<Self> {
         let locks = match &session {
             Some(session) => TransactionLocks::new(&session.locks),
             None => TransactionLocks::new(&Locks::default()),
@@ -138,7 +143,7 @@ impl SqlTransaction {
         Box::write(
             Box::new_uninit(),
             Self {
-                destinations,
+                destinations: Destinations::new(KvTransaction::unstarted(database), resources, temporary),
                 session,
                 lock_timeout: LockTimeout::new(None),
                 has_waited: false,
@@ -166,16 +171,33 @@ impl SqlTransaction {
         )
     }
 
-    /// The transaction of a session.
+    /// The transaction of a session. [`Self::start`] or [`Self::detach`] must follow.
+    #[inline]
     pub fn of_session(
-        mut kv: KvTransaction,
+        database: Arc<dyn Database>,
         session: SessionLink,
         resources: Arc<dyn SessionResources>,
         temporary: Option<TemporaryRows>,
     ) -> Box<Self> {
-        kv.charge_to(&session.account);
-        kv.join_session(&session.locks.transactions);
-        Self::new(Destinations::new(kv, Some(resources), temporary), Some(session))
+        Self::new(database, Some(session), Some(resources), temporary)
+    }
+
+    /// Begins it. `used_tokens` then records the keys that it uses.
+    pub async fn start(&mut self, begin: Begin, used_tokens: Option<UsedTokens>) -> Result<()> {
+        let kv = &mut self.destinations.kv;
+        kv.start(begin).await?;
+        kv.record_tokens(used_tokens);
+        // A single query has no coordinator to charge or to list.
+        if let Some(session) = self.session.as_ref().filter(|_| begin.read_scope.is_none()) {
+            kv.charge_to(&session.account);
+            kv.join_session(&session.locks.transactions);
+        }
+        Ok(())
+    }
+
+    /// See [`KvTransaction::detach`].
+    pub fn detach(&mut self) {
+        self.destinations.kv.detach();
     }
 
     /// See [`KvTransaction::join_session`].

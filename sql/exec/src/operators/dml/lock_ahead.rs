@@ -155,6 +155,7 @@ pub(super) async fn lock_by_key(
     let locked =
         if is_locked_here && (facts.tests_only_key || !exec.database.is_remote(keyspace, from_ref(&key))) {
             exec.check()?;
+            exec.store.prepare_to_lock(keyspace).await?;
             if !facts.tests_only_key
                 && let Some(latest) = Box::pin(unless_passing(read, &key, exec)).await?
             {

@@ -171,10 +171,11 @@ pub(crate) async fn roll_back_table_locks(session: &mut Session) {
 }
 
 /// Releases the locks of a transaction that has ended.
-pub(crate) async fn release_table_locks(session: &Session, mut held: HeldTables) {
+pub(crate) async fn release_table_locks(session: &Session, held: &mut HeldTables) {
     held.end_uses();
     if let Some(mut companion) = held.companion.take() {
         Box::pin(withdraw(CatalogSteps::of(session), &Vec::from_iter(held.grants()))).await;
         companion.abort().await;
     }
+    held.clear();
 }

@@ -187,6 +187,7 @@ impl Session {
 }
 
 /// Takes weak locks. Returns whether it has taken one under a later catalog than that of the transaction.
+#[inline]
 pub(crate) async fn use_tables(
     session: &mut Session,
     uses: &[(ObjectId, LockMode)],
@@ -227,8 +228,8 @@ pub(crate) async fn take_weak_locks(
         return Ok(None);
     }
     // A standby has no locks, and so none to wait for.
-    let database = &session.shared.database;
-    if database.is_in_recovery() || is_planted(Planted::TableLocksIgnored) {
+    let is_binding = session.shared.has_binding_lease();
+    if !is_binding && session.shared.database.is_in_recovery() || is_planted(Planted::TableLocksIgnored) {
         return Ok(None);
     }
     if is_planted(Planted::QueriesTakeNoLocks) && uses.iter().all(|(_, mode)| *mode == LockMode::AccessShare)
@@ -245,10 +246,10 @@ pub(crate) async fn take_weak_locks(
     loop {
         let from = session.held_tables().list_uses(uses, &list);
         let catalog = session.lock_catalog_copy().await?;
-        let predates_waits = !session.shared.database.has_feature(Feature::SchemaLocks);
+        let predates_waits = !is_binding && !session.shared.database.has_feature(Feature::SchemaLocks);
 
         let held = session.held_tables();
-        held.weak.follow(&catalog, &BTreeSet::new())?;
+        held.weak.follow(&catalog, const { &BTreeSet::new() })?;
         let obstacle =
             held.uses_from(from).find_map(|lock| Some((find_obstacle(lock, held, &catalog)?, lock.1)));
         let Some((obstacle, mode)) = obstacle else {
@@ -285,7 +286,7 @@ impl Session {
 /// Fails if a table lock of the transaction was lost, according to a committed catalog that is at least as new as its locks.
 pub(crate) fn require_table_locks(open: &mut Open, catalog: &Arc<Catalog>) -> Result<()> {
     let (held, records) = (&mut open.store.locks.tables, &catalog.access.table_locks);
-    held.weak.follow(catalog, &BTreeSet::new())?;
+    held.weak.follow(catalog, const { &BTreeSet::new() })?;
     let evicted = held.grants().filter_map(|grant| Some((grant, grant.token?))).flat_map(|(grant, token)| {
         let is_holder =
             move |locks: &Arc<TableLocks>| locks.holders.iter().any(|holder| holder.token == token);

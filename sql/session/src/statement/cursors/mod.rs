@@ -158,6 +158,9 @@ impl Cursors {
 
     /// Closes the cursors of a transaction that has ended, except those declared `WITH HOLD`.
     pub(crate) fn end_transaction(&mut self, is_committed: bool) {
+        if self.by_name.is_empty() {
+            return;
+        }
         self.by_name.retain(|_, cursor| {
             cursor.outlives_transaction |= cursor.is_held && is_committed;
             cursor.outlives_transaction

@@ -43,7 +43,7 @@ pub struct Rest {
 
 impl Portal {
     /// Frees the rest of its result.
-    pub fn close(self, session: &mut Session) {
+    pub fn close(&self, session: &mut Session) {
         if let Some(cursor) = self.rest() {
             session.cursors.by_name.remove(cursor);
         }
