@@ -39,6 +39,31 @@ fn a_new_constraint_waits_for_open_writers_and_checks_their_rows() {
 
 #[test]
 #[ignore = "ci"]
+fn a_change_of_the_database_commits_beside_its_first_tables() {
+    let cluster = Cluster::single(&[]);
+    let [mut changer, mut other] = [0; 2].map(|_| connect(&cluster.nodes[0].ports.postgres));
+    // Each of these tables is the first that depends on a corrected result.
+    for (change, table) in [
+        ("CREATE EXTENSION btree_gist", "plain (n int)"),
+        ("ALTER DEFAULT PRIVILEGES GRANT SELECT ON TABLES TO PUBLIC", r"words (t text CHECK (t ~ '\yx'))"),
+        ("CREATE EXTENSION pg_trgm", "floats (f float8, t text CHECK (t <> f::text))"),
+    ] {
+        run(&mut changer, &format!("BEGIN; {change}"));
+        run(&mut other, &format!("CREATE TABLE {table}"));
+        run(&mut changer, "COMMIT");
+    }
+
+    for client in [&mut changer, &mut other] {
+        let extensions = "SELECT count(*) FROM pg_extension WHERE extname IN ('btree_gist', 'pg_trgm')";
+        assert_eq!(ask(client, extensions), "2");
+        assert_eq!(ask(client, "SELECT count(*) FROM pg_default_acl"), "1");
+        assert_eq!(ask(client, r"SELECT count(*) WHERE 'a x' ~ '\yx' AND 'a x' !~ '\bx'"), "1");
+        assert_eq!(ask(client, "SELECT count(*) FROM trandb_pending_corrections"), "0");
+    }
+}
+
+#[test]
+#[ignore = "ci"]
 fn a_migration_fails_rather_than_lose_a_concurrent_write() {
     let (_cluster, [mut changer, mut writer, _]) = start();
     run(&mut changer, "INSERT INTO t SELECT n, n FROM generate_series(100, 10200) n");

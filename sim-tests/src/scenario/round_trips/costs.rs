@@ -56,9 +56,9 @@ type Cost = [f64; 2];
 
 /// Each operation, with its budgets through the leader and through a follower.
 const OPERATIONS: [(&str, Work, [Cost; 2]); 4] = [
-    ("select", Work::Sql(&[SELECT]), [[38.0, 0.5], [110.0, 2.5]]),
-    ("tpc-b", Work::Sql(&TPC_B), [[527.0, 4.5], [795.0, 13.5]]),
-    ("put", Work::Put, [[265.0, 4.5], [318.0, 6.5]]),
+    ("select", Work::Sql(&[SELECT]), [[32.5, 0.5], [105.0, 2.5]]),
+    ("tpc-b", Work::Sql(&TPC_B), [[488.0, 4.5], [749.0, 13.5]]),
+    ("put", Work::Put, [[261.0, 4.5], [314.0, 6.5]]),
     ("session", Work::Session, [[540.0, 0.5], [550.0, 0.5]]),
 ];
 
@@ -89,14 +89,14 @@ const STATEMENTS: [(&str, &str, f64); 11] = [
         "SELECT length(o.name) INTO x FROM members m JOIN owners o ON o.id = m.owner WHERE m.id = k",
         44.5,
     ),
-    ("update", "UPDATE members SET balance = balance + 1 WHERE id = k", 42.5),
-    ("update-indexed", "UPDATE members SET owner = (owner + 1) % 100 WHERE id = k", 71.5),
-    ("insert", "INSERT INTO events VALUES (fresh, k, 'something has happened')", 42.5),
+    ("update", "UPDATE members SET balance = balance + 1 WHERE id = k", 41.0),
+    ("update-indexed", "UPDATE members SET owner = (owner + 1) % 100 WHERE id = k", 70.0),
+    ("insert", "INSERT INTO events VALUES (fresh, k, 'something has happened')", 41.0),
     ("insert-child", "INSERT INTO payments VALUES (fresh, k, 100)", 95.0),
     (
         "upsert",
         "INSERT INTO counters VALUES (k, 1) ON CONFLICT (name) DO UPDATE SET n = counters.n + 1",
-        48.5,
+        47.5,
     ),
 ];
 

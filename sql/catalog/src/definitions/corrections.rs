@@ -116,11 +116,30 @@ impl Catalog {
         changed
     }
 
-    fn recorded_corrections(&self, key: ObjectId) -> Option<&Corrections> {
-        match self.access_data(AccessRecord::id_for_database(key))? {
-            AccessData::Database(database) => Some(&database.corrections),
-            _ => None,
+    /// Takes over the corrections that others have recorded since `base` in the records that a transaction has `changed`.
+    /// Returns false if the transaction has removed such a record, or changed its corrections too.
+    pub fn merge_corrections(&mut self, changed: &BTreeSet<ObjectId>, base: &Self, committed: &Self) -> bool {
+        for &id in changed {
+            let [old, new] = [base, committed].map(|catalog| {
+                catalog.database_record(id).map(|it| it.corrections.clone()).unwrap_or_default()
+            });
+            if old != new {
+                let Some(own) = self.database_record(id).filter(|own| own.corrections == old) else {
+                    return false;
+                };
+                let merged = DatabaseAccess { corrections: new, ..own.clone() };
+                self.put(AccessRecord::object(id, AccessData::Database(merged)));
+            }
         }
+        true
+    }
+
+    fn database_record(&self, id: ObjectId) -> Option<&DatabaseAccess> {
+        if let AccessData::Database(database) = self.access_data(id)? { Some(database) } else { None }
+    }
+
+    fn recorded_corrections(&self, key: ObjectId) -> Option<&Corrections> {
+        Some(&self.database_record(AccessRecord::id_for_database(key))?.corrections)
     }
 
     fn implied_corrections(&self) -> Corrections {

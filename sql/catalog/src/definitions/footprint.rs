@@ -1,6 +1,6 @@
 //! The objects and names that a schema change depends on. Two changes commute unless their footprints conflict.
 
-use super::{Catalog, Object, ObjectId, PUBLIC};
+use super::{AccessData, Catalog, DatabaseAccess, Object, ObjectId, PUBLIC};
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -46,8 +46,18 @@ fn names(object: &Object) -> Vec<Resource> {
 }
 
 /// Encodes a definition without derived data. `==` does not compare the labels of a type.
+///
+/// A commit records corrections without a lock, so they are [merged](Catalog::merge_corrections) instead of compared.
 fn definition(object: &Object) -> Option<Vec<u8>> {
     let mut object = object.clone().with_dependencies(None);
+    if let Object::Access(record) = &mut object
+        && let AccessData::Database(database) = &mut Arc::make_mut(record).data
+    {
+        database.corrections.clear();
+        if *database == DatabaseAccess::default() {
+            return None;
+        }
+    }
     if let Object::Table(table) = &mut object {
         let table = Arc::make_mut(table);
         table.statistics = None;
@@ -107,7 +117,7 @@ impl Footprint {
                 .is_some_and(|(old, new)| !old.has_automatic_indexes_of(new))
         };
         let automatic = changed.iter().copied().filter(differs).map(Resource::Object).collect();
-        changed.retain(|&id| before.object(id).map(definition) != after.object(id).map(definition));
+        changed.retain(|&id| before.object(id).and_then(definition) != after.object(id).and_then(definition));
         Self { automatic, ..Self::of(before, after, &changed) }
     }
 

@@ -65,6 +65,9 @@ impl Session {
             .iter()
             .filter_map(|id| open.catalog.object(*id))
             .for_each(|object| merged.put(object.clone()));
+        if !merged.merge_corrections(&open.changed, &open.written_by, committed) {
+            return Err(concurrent_change());
+        }
         // It may have computed values with the other meaning of a function.
         if open.changes_schema() && open.catalog.semantics() != merged.semantics() {
             return Err(concurrent_change());
