@@ -289,7 +289,7 @@ impl NodeContext {
 
     /// Replaces the routes. Subscribers are woken only if they are news.
     pub(crate) fn publish_routes(&self, routes: Routes, is_news: bool) {
-        // This comes first, so that whoever has seen the new routes finds the old rules outdated.
+        // The address is stored before the routes, so `has_rules` rejects the old rules once a thread has read the new routes.
         self.rules_address.store(Arc::as_ptr(routes.table.rules()).addr(), Ordering::SeqCst);
         self.routes.replace(routes, is_news);
     }

@@ -6,7 +6,7 @@ use super::{KEY, cli, file, listed, refused, single_node};
 use crate::harness::{Cluster, Ports, eventually};
 use std::path::Path;
 
-/// The number of complete manifests. One that is being written also has a temporary name, which contains `#`.
+/// The number of complete manifests. A manifest has `#` in its temporary file name while it is being written.
 fn manifests(directory: &Path) -> usize {
     let files = std::fs::read_dir(directory.join("manifests")).into_iter().flatten().flatten();
     files.filter(|file| !file.file_name().to_string_lossy().contains('#')).count()
