@@ -8,7 +8,6 @@
 
 use crate::timestamp::Timestamp;
 use serde::{Deserialize, Serialize};
-use smallvec::SmallVec;
 use std::fmt;
 use xxhash_rust::xxh3::{Xxh3Default, xxh3_128};
 
@@ -29,9 +28,13 @@ impl Digest {
         let parts: [&[u8]; 4] = [&length, key, &version, value];
         let total: usize = parts.iter().map(|part| part.len()).sum();
         if total <= STACK_BYTES {
-            let mut buffer = SmallVec::<[u8; STACK_BYTES]>::new();
-            parts.iter().for_each(|part| buffer.extend_from_slice(part));
-            return Self(xxh3_128(&buffer));
+            let mut buffer = [0; STACK_BYTES];
+            let mut end = 0;
+            for part in parts {
+                buffer[end..end + part.len()].copy_from_slice(part);
+                end += part.len();
+            }
+            return Self(xxh3_128(&buffer[..total]));
         }
         let mut hasher = Xxh3Default::new();
         for part in parts {

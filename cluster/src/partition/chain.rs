@@ -16,7 +16,11 @@ use super::packed::{Kept, Packed};
 use crate::key::EncodedKey;
 use crate::mvcc::VersionView;
 use crate::timestamp::Timestamp;
+use smallvec::SmallVec;
 use std::collections::VecDeque;
+
+/// A key up to this length stays in the first two versions of a longer chain, so that neither is copied to be or to stop being the only one.
+const REPEATED_KEY_BYTES_MAX: usize = 32;
 
 /// Never empty. A key with one small version, as most are, takes one allocation.
 #[derive(Debug)]
@@ -32,7 +36,7 @@ const _: () = assert!(size_of::<Chain>() == 16);
 
 #[derive(Debug)]
 pub(super) struct Loose {
-    key: Box<[u8]>,
+    key: SmallVec<[u8; 24]>,
     versions: VecDeque<Kept>,
 }
 
@@ -40,14 +44,12 @@ impl Chain {
     pub(super) fn new(key: &[u8], version: VersionView<'_>) -> Self {
         match Packed::new(key, version) {
             Some(packed) => Self::Packed(packed),
-            None => Self::loose(key, version, 1),
+            None => Self::loose(key, [Kept::new(&[], version)].into()),
         }
     }
 
-    fn loose(key: &[u8], version: VersionView<'_>, capacity: usize) -> Self {
-        let mut versions = VecDeque::with_capacity(capacity);
-        versions.push_back(Kept::new(version));
-        Self::Loose(Box::new(Loose { key: key.into(), versions }))
+    fn loose(key: &[u8], versions: VecDeque<Kept>) -> Self {
+        Self::Loose(Box::new(Loose { key: SmallVec::from_slice(key), versions }))
     }
 
     #[inline]
@@ -75,7 +77,7 @@ impl Chain {
     #[inline]
     pub(super) fn prefetch(&self) -> u64 {
         match self {
-            Self::Packed(packed) => packed.key().len() as u64,
+            Self::Packed(packed) => packed.prefetch().into(),
             Self::Loose(loose) => self.newest().timestamp.0 ^ u64::from(loose.key[0]),
         }
     }
@@ -156,18 +158,29 @@ impl Chain {
 
     /// Converts to the unpacked form and returns the versions. The caller must leave at least one.
     fn loosen(&mut self) -> &mut VecDeque<Kept> {
-        if let Self::Packed(packed) = self {
-            *self = Self::loose(packed.key(), packed.version(), 2);
+        let only = matches!(self, Self::Packed(_)).then(|| {
+            let empty = Self::loose(self.key(), VecDeque::with_capacity(2));
+            std::mem::replace(self, empty)
+        });
+        let Self::Loose(loose) = self else { unreachable!("it was just loosened") };
+        if let Some(Self::Packed(packed)) = only {
+            loose.versions.push_back(match packed.key().len() {
+                ..=REPEATED_KEY_BYTES_MAX => Kept::Packed(packed),
+                _ => Kept::new(&[], packed.version()),
+            });
         }
-        match self {
-            Self::Loose(loose) => &mut loose.versions,
-            Self::Packed(_) => unreachable!("it was just loosened"),
-        }
+        &mut loose.versions
     }
 
     /// Appends a new newest version.
     pub(super) fn push(&mut self, version: VersionView<'_>) {
-        self.loosen().push_back(Kept::new(version));
+        let kept = match self {
+            Self::Packed(only) if only.key().len() <= REPEATED_KEY_BYTES_MAX => {
+                Kept::new(only.key(), version)
+            }
+            _ => Kept::new(&[], version),
+        };
+        self.loosen().push_back(kept);
     }
 
     /// Inserts a version in timestamp order. Returns false if one with that timestamp already exists.
@@ -176,7 +189,7 @@ impl Chain {
         if self.nth(position).is_some_and(|other| other.timestamp == version.timestamp) {
             return false;
         }
-        self.loosen().insert(position, Kept::new(version));
+        self.loosen().insert(position, Kept::new(&[], version));
         true
     }
 
@@ -190,10 +203,13 @@ impl Chain {
             return None;
         }
         let oldest = loose.versions.pop_front();
-        if loose.versions.len() == 1
-            && let Some(packed) = Packed::new(&loose.key, loose.versions[0].view())
-        {
-            *self = Self::Packed(packed);
+        if loose.versions.len() == 1 {
+            let has_key = |only: &mut Kept| matches!(only, Kept::Packed(only) if !only.key().is_empty());
+            if let Some(Kept::Packed(packed)) = loose.versions.pop_front_if(has_key) {
+                *self = Self::Packed(packed);
+            } else if let Some(packed) = Packed::new(&loose.key, loose.versions[0].view()) {
+                *self = Self::Packed(packed);
+            }
         }
         oldest
     }
@@ -203,6 +219,6 @@ impl Chain {
         use crate::mvcc::Value;
         let VersionView { timestamp, index, ends, .. } = self.newest();
         let damaged = VersionView { timestamp, index, value: Some(Value::Shared(&value)), ends };
-        *self.loosen().back_mut().expect("a chain is never empty") = Kept::new(damaged);
+        *self.loosen().back_mut().expect("a chain is never empty") = Kept::new(&[], damaged);
     }
 }

@@ -38,6 +38,9 @@ pub(super) const PREFETCHED_KEYS: usize = 32;
 /// For fewer keys, that costs more than it saves.
 const PREFETCHED_KEYS_MIN: usize = 4;
 
+/// A search within a leaf first compares every so many keys.
+const SEARCH_STEP: usize = if cfg!(test) { 3 } else { 12 };
+
 /// The number of slots by which a leaf grows.
 const LEAF_GROWTH: usize = 8;
 
@@ -54,6 +57,17 @@ struct Leaf {
 
 fn tag(key: &[u8]) -> u8 {
     xxh3_64(key) as u8
+}
+
+/// The number of keys that precede `key`. A binary search would wait for a cache miss at each step, so this loads its candidates in two rounds.
+fn rank(chains: &[Chain], key: &[u8]) -> usize {
+    let (groups, _) = chains.as_chunks::<SEARCH_STEP>();
+    black_box(groups.iter().fold(0, |all, [.., last]| all ^ last.key().len()));
+    let first = SEARCH_STEP * groups.partition_point(|[.., last]| last.key() < key);
+
+    let group = &chains[first..chains.len().min(first + SEARCH_STEP - 1)];
+    black_box(group.iter().fold(0, |all, chain| all ^ chain.key().len()));
+    first + group.partition_point(|chain| chain.key() < key)
 }
 
 /// See the [module](self).
@@ -118,10 +132,10 @@ impl Keys {
 
     fn insertion_point(&self, leaf: usize, key: &[u8]) -> Place {
         let chains = &self.leaves[leaf].chains;
-        // Each step of a search misses the processor's cache, and many new keys are ascending.
+        // Many new keys are ascending.
         let nth = match chains.last().is_none_or(|last| last.key() < key) {
             true => chains.len(),
-            false => chains.partition_point(|chain| chain.key() < key),
+            false => rank(chains, key),
         };
         Place { leaf, nth }
     }
@@ -139,7 +153,7 @@ impl Keys {
             end *= 4;
         }
         let nearest = &chains[end / 4..end.min(chains.len())];
-        Place { leaf, nth: first.nth + end / 4 + nearest.partition_point(|chain| chain.key() < key) }
+        Place { leaf, nth: first.nth + end / 4 + rank(nearest, key) }
     }
 
     pub(super) fn look_up(&self, key: &[u8]) -> Found {
@@ -186,7 +200,7 @@ impl Keys {
             all.extend(batch.iter().map(|&(_, leaf, tag)| {
                 memchr(tag, &self.leaves[leaf].tags).map(|nth| Place { leaf, nth }).ok_or(leaf)
             }));
-            black_box(all[first..].iter().flatten().fold(0, |all, place| all ^ self.at(*place).key().len()));
+            black_box(all[first..].iter().flatten().fold(0, |all, place| all ^ self.at(*place).prefetch()));
             for (found, &(key, leaf, tag)) in all[first..].iter_mut().zip(&batch) {
                 if found.is_ok_and(|place| self.at(place).key() != key) {
                     *found = self.look_up_in(leaf, tag, key);

@@ -56,6 +56,12 @@ impl Packed {
         self.parts().1
     }
 
+    /// Reads its first, middle and last byte, which loads all of a short version into the processor's cache.
+    #[inline]
+    pub(super) fn prefetch(&self) -> u8 {
+        self.0[0] ^ self.0[self.0.len() / 2] ^ self.0[self.0.len() - 1]
+    }
+
     #[inline(always)]
     #[allow(clippy::inline_always, reason = "most callers use few of the fields")]
     fn parts(&self) -> (&[u8], VersionView<'_>) {
@@ -73,18 +79,18 @@ impl Packed {
     }
 }
 
-/// A version without its key.
+/// One of the versions of a key.
 #[derive(Debug)]
 pub(super) enum Kept {
-    /// With an empty key.
+    /// With the key or an empty one.
     Packed(Packed),
     /// Its value is shared with readers.
     Large(Box<Version>),
 }
 
 impl Kept {
-    pub(super) fn new(version: VersionView<'_>) -> Self {
-        match Packed::new(&[], version) {
+    pub(super) fn new(key: &[u8], version: VersionView<'_>) -> Self {
+        match Packed::new(key, version) {
             Some(packed) => Self::Packed(packed),
             None => Self::Large(Box::new(version.to_version())),
         }
