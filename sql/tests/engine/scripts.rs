@@ -59,7 +59,7 @@ scripts! {
     collated_database collations output_styles regular_expressions stemmers
     composite_joins large_values plpgsql_in_place
     batches cached_plans evaluation_order long_lists parameters type_changes type_modifiers
-    concurrent_refresh key_bounds patched_updates rewritten_keys short_queries suspended_cursors whole_rows widening write_order
+    concurrent_refresh key_bounds patched_updates rewritten_keys secondary_paths short_queries suspended_cursors whole_rows widening write_order
     column_names passwords repeated_statements tool_functions version16 statement_effects rejected nested_changes
 }
 

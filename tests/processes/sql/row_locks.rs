@@ -159,6 +159,39 @@ fn a_wait_ends_with_a_timeout_a_cancellation_or_a_deadlock() {
 }
 
 #[test]
+#[ignore = "ci"]
+fn updates_of_the_same_rows_in_several_partitions_do_not_deadlock() {
+    let cluster = Cluster::start(1, Placement::Spread.flags());
+    let [mut holder, mut a, mut b] = [(); 3].map(|()| connect(&cluster.nodes[0].ports.postgres));
+    run(&mut holder, "CREATE TABLE t (id int PRIMARY KEY, n int)");
+    run(&mut holder, "INSERT INTO t SELECT id, 0 FROM generate_series(1, 32) id");
+    let (holder_pid, a_pid, b_pid) = (pid(&mut holder), pid(&mut a), pid(&mut b));
+    let is_blocked = format!("SELECT cardinality(pg_blocking_pids({b_pid})) > 0");
+    let update = |ids: String| format!("BEGIN; UPDATE t SET n = n + 1 WHERE id IN ({ids}); COMMIT");
+
+    // The partitions of some of these rows are in another order than their keys.
+    for (first, middle, last) in (1..=30).map(|id| (id, id + 1, id + 2)) {
+        run(&mut holder, &format!("BEGIN; UPDATE t SET n = n + 1 WHERE id = {middle}"));
+        let answers = std::thread::scope(|scope| {
+            let of_all = scope.spawn(|| ask(&mut a, &update(format!("{first}, {middle}, {last}"))));
+            wait_for_blockers(&mut holder, &a_pid, &[&holder_pid]);
+            let of_outer = scope.spawn(|| ask(&mut b, &update(format!("{first}, {last}"))));
+            eventually("the second update ends or waits", || {
+                if of_outer.is_finished() || ask(&mut holder, &is_blocked) == "t" {
+                    Ok(())
+                } else {
+                    Err(first)
+                }
+            });
+            run(&mut holder, "COMMIT");
+            [of_all, of_outer].map(|answer| answer.join().expect("no panic"))
+        });
+        assert_eq!(answers, ["", ""], "from row {first} on");
+    }
+    assert_eq!(ask(&mut holder, "SELECT sum(n) FROM t"), "180");
+}
+
+#[test]
 fn upserts_of_one_key_wait_for_each_other() {
     let (cluster, mut a, mut b) = start();
     for (first, second, expected) in [

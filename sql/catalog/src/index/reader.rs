@@ -14,6 +14,7 @@ use trandb_sql_types::value::Row;
 use trandb_sql_types::value::Value;
 
 /// Finds the row keys in the entries of one index.
+#[derive(Clone)]
 pub struct RowKeys {
     parts: Vec<Part>,
     stores_columns: bool,

@@ -2,7 +2,7 @@
 
 use super::gather::Each;
 use super::keys::{Keys, keys_with_parts};
-use super::local_rows::{FlatRows, Source, read_key};
+use super::local_rows::{FlatRows, Source, read_key, row_keys, rows_of_page};
 use super::scan::ScanState;
 use super::{Exec, NO_OUTER, Outer, place_of};
 use crate::kv::large::load;
@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use trandb_sql_catalog::definitions::{Index, Table};
 use trandb_sql_catalog::encoding::{has_pointers, wanted_pointers, without_values};
-use trandb_sql_catalog::index::{EntryReader, PointReader, RowKeys};
+use trandb_sql_catalog::index::{EntryReader, PointReader};
 use trandb_sql_catalog::store::{Range, ReadMode};
 use trandb_sql_catalog::stored::{StoredRow, entry_key, must_be_unique, read_row};
 use trandb_sql_expr::eval::is_rejected;
@@ -134,12 +134,11 @@ pub(super) async fn rows_of(
         }
         return collect_exact(entries.into_iter().map(|(key, value)| read(key, value).map(Some)));
     }
-    let row_keys = RowKeys::new(table, index);
-    let keys = entries.iter().map(|(key, value)| row_keys.of(key, value));
     let reader = scan.reader.as_ref().filter(|_| access.is_index_only);
     if let Some(reader) = reader.and_then(|reader| EntryReader::new(table, index, &reader.places)) {
+        let row_keys = row_keys(scan, access);
         return collect_exact(
-            entries.iter().zip(keys).map(|(entry, key)| reader.read(entry, key?).map(Some)),
+            entries.iter().map(|entry| reader.read(entry, row_keys.of(&entry.0, &entry.1)?).map(Some)),
         );
     }
     if let Some(reader) = reader
@@ -152,14 +151,26 @@ pub(super) async fn rows_of(
             return Ok(points);
         }
     }
-    let keys: Vec<Bytes> = collect_exact(keys)?;
-    let values = get(&table.rows, &keys, read_mode, exec).await?;
+    let (keys, values) = stored_rows((scan, access), &entries, read_mode, exec).await?;
     if values.iter().flatten().any(|row| has_pointers(row)) {
         return Box::pin(load_and_decode(scan, keys, values, read_mode, exec)).await;
     }
     collect_exact(
         keys.into_iter().zip(values).map(|(key, value)| value.map(|value| read(key, value)).transpose()),
     )
+}
+
+/// The key and the stored row for each entry of an access path's secondary index.
+pub(super) async fn stored_rows(
+    (scan, access): (&Scan, &Access),
+    entries: &Entries,
+    read_mode: ReadMode,
+    exec: &mut Exec<'_>,
+) -> Result<(Vec<Bytes>, Vec<Option<Bytes>>)> {
+    let row_keys = row_keys(scan, access);
+    let keys = collect_exact(entries.iter().map(|(key, value)| row_keys.of(key, value)))?;
+    let rows = get(&scan.table.rows, &keys, read_mode, exec).await?;
+    Ok((keys, rows))
 }
 
 /// Collects with one allocation. `collect` into a `Result` ignores the length.
@@ -215,6 +226,12 @@ pub(super) async fn look_up_all<'p>(
             }
         }
     }
+    if let ([only], [range]) = (&wanted[..], &mut ranges[..])
+        && only.len() == 1
+        && let Some(matches) = match_local_range((scan, access), range, outer, exec).await?
+    {
+        return Ok(vec![matches]);
+    }
     let (mut entries, mut owners, mut unread) = (Entries::new(), Vec::new(), vec![None; numbers.len()]);
     for ((key, value), number) in
         points.iter().zip(get(index, &points, read_mode, exec).await?).zip(numbers.values())
@@ -266,13 +283,47 @@ async fn match_local<'p>(
     if read_key((scan, reader), (access, left), outer, &mut rows, exec)?.is_none() {
         return Ok(None);
     }
-    if let (Some(filter), [row]) = (&scan.filter, &rows[..])
-        && !exec.compute(filter, row, outer).await?.is_true()
-    {
-        rows.clear();
-        exec.note(place_of(scan), |scan| scan.left_out += 1);
+    Ok(Some(Matches { rows: filtered(scan, rows, outer, exec).await?, rest: None }))
+}
+
+/// The matches of the only left row, if this node has the first page of their range at once.
+async fn match_local_range<'p>(
+    (scan, access): (&'p Scan, &'p Access),
+    range: &mut Range,
+    outer: &Outer,
+    exec: &mut Exec<'_>,
+) -> Result<Option<Matches<'p>>> {
+    let Some(reader) = scan.row_reader().filter(|_| !access.is_index_only) else { return Ok(None) };
+    let (end, mut rows) = (range.end.clone(), Vec::new());
+    let page = exec.store.scan_local(range, false);
+    range.end = end;
+    let Some(page) = page else { return Ok(None) };
+    if rows_of_page((scan, reader), (access, &page), &mut rows, exec)?.is_none() {
+        return Ok(None);
     }
-    Ok(Some(Matches { rows, rest: None }))
+
+    exec.pause(rows.len()).await?;
+    let rest = page.next(false).map(|next| {
+        Box::new(ScanState::of_keys(scan, access, vec![Keys::Range(next, range.end.clone())], outer.clone()))
+    });
+    Ok(Some(Matches { rows: filtered(scan, rows, outer, exec).await?, rest }))
+}
+
+/// The rows that pass a scan's filter.
+async fn filtered(scan: &Scan, mut rows: Vec<Row>, outer: &Outer, exec: &mut Exec<'_>) -> Result<Vec<Row>> {
+    let Some(filter) = &scan.filter else { return Ok(rows) };
+    let mut passed = 0;
+    for position in 0..rows.len() {
+        if exec.compute(filter, &rows[position], outer).await?.is_true() {
+            rows.swap(passed, position);
+            passed += 1;
+        }
+    }
+    if passed < rows.len() {
+        exec.note(place_of(scan), |scan| scan.left_out += (rows.len() - passed) as u64);
+        rows.truncate(passed);
+    }
+    Ok(rows)
 }
 
 /// The row that has these values in a unique index, if there is one. Of its large values, only those of key columns are loaded.

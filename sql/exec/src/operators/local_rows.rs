@@ -6,9 +6,10 @@ use super::keys::build_key;
 use super::{Exec, Outer};
 pub(super) use crate::kv::FlatRows;
 use smallvec::SmallVec;
+use std::borrow::Cow;
 use std::iter::once;
 use trandb_sql_catalog::encoding::has_pointers;
-use trandb_sql_catalog::index::kind_of;
+use trandb_sql_catalog::index::{RowKeys, kind_of};
 use trandb_sql_catalog::store::{PackedEntries, ReadMode};
 use trandb_sql_catalog::stored::RowReader;
 use trandb_sql_expr::plan::{Access, Scan};
@@ -110,7 +111,7 @@ pub(super) fn read_key(
         match (exec.store.read_local(&index.keyspace, once(key.as_bytes()), ReadMode::Snapshot, keep), &found)
         {
             (Some(()), Some(value)) => {
-                rows_of_entries(source, (once((key.as_bytes(), &value[..])), false), rows, exec)?
+                rows_of_entries((source, access), (once((key.as_bytes(), &value[..])), false), rows, exec)?
             }
             (read, _) => read,
         }
@@ -123,25 +124,33 @@ pub(super) fn read_key(
     Ok(read)
 }
 
-/// Adds the rows of a page of the scan's own index.
+/// Finds the row keys in the entries of an access path's secondary index.
+pub(super) fn row_keys<'p>(scan: &'p Scan, access: &Access) -> Cow<'p, RowKeys> {
+    match access.index == scan.access.index {
+        true => Cow::Borrowed(scan.entry_readers().0),
+        false => Cow::Owned(RowKeys::new(&scan.table, access.index_of(&scan.table))),
+    }
+}
+
+/// Adds the rows of a page of an access path's index.
 pub(super) fn rows_of_page(
     source: Source<'_>,
-    page: &PackedEntries,
+    (access, page): (&Access, &PackedEntries),
     rows: &mut impl RowSink,
     exec: &mut Exec<'_>,
 ) -> Result<Option<()>> {
     spend(page.bytes.len())?;
     rows.expect(page.ends.len(), source.1.places.len());
-    rows_of_entries(source, (page.iter(), true), rows, exec)
+    rows_of_entries((source, access), (page.iter(), true), rows, exec)
 }
 
 fn rows_of_entries<'e>(
-    source @ (scan, reader): Source<'_>,
+    (source @ (scan, reader), access): (Source<'_>, &Access),
     (entries, are_scanned): (impl Iterator<Item = (&'e [u8], &'e [u8])>, bool),
     rows: &mut impl RowSink,
     exec: &mut Exec<'_>,
 ) -> Result<Option<()>> {
-    if scan.access.index.is_none() {
+    if access.index.is_none() {
         for entry in entries {
             if decode(reader, entry, rows)?.is_none() {
                 exec.store.retract_read(&scan.table.rows.keyspace);
@@ -151,7 +160,8 @@ fn rows_of_entries<'e>(
         return Ok(Some(()));
     }
 
-    let (row_keys, entry_reader) = scan.entry_readers();
+    let row_keys = row_keys(scan, access);
+    let entry_reader = std::ptr::eq(access, &scan.access).then(|| scan.entry_readers().1).flatten();
     let mut keys = SmallVec::<[&[u8]; 16]>::new();
     for entry in entries {
         let key = row_keys.borrowed(entry)?;
@@ -162,7 +172,7 @@ fn rows_of_entries<'e>(
     }
     for keys in keys.chunks(KEYS_PER_READ) {
         if read_rows(source, (keys.iter().copied(), are_scanned), rows, exec)?.is_none() {
-            exec.store.retract_read(&scan.access.index_of(&scan.table).keyspace);
+            exec.store.retract_read(&access.index_of(&scan.table).keyspace);
             return Ok(None);
         }
     }

@@ -16,6 +16,9 @@ use trandb_sql_types::error::{Result, SqlError};
 /// Keys of several keyspaces that are locked in one request. More are locked keyspace by keyspace.
 const TOGETHER_MAX: usize = 64;
 
+/// Keys that are locked one by one while this node can grant them at once. More would use up the task's turn.
+const LOCAL_KEYS_MAX: usize = 64;
+
 impl SqlTransaction {
     /// Locks keys and returns their latest values. None if another transaction still holds a lock after the wait.
     pub fn try_lock<'a>(
@@ -42,12 +45,24 @@ impl SqlTransaction {
         keys: &'a [Bytes],
         lock: Lock,
     ) -> Immediate<'a, Result<Values>> {
-        if let [key] = keys
-            && let Some(value) = self.lock_local(keyspace, key, lock)
-        {
-            return Immediate::ready(Ok(vec![value]));
+        let is_in_order = match keys.len() {
+            1 => true,
+            // Keys of several partitions are locked in the order of these, which prevents deadlocks.
+            2..=LOCAL_KEYS_MAX => self.destinations.kv.database().partition_count(keyspace) == 1,
+            _ => false,
+        };
+        if !is_in_order {
+            return Immediate::Waiting(self.wait_for_lock(keyspace, keys, lock));
         }
-        Immediate::Waiting(self.wait_for_lock(keyspace, keys, lock))
+        let mut values = Values::with_capacity(keys.len());
+        values.extend(keys.iter().map_while(|key| self.lock_local(keyspace, key, lock)));
+        match &keys[values.len()..] {
+            [] => Immediate::ready(Ok(values)),
+            rest => Immediate::waiting(|| async move {
+                values.append(&mut self.wait_for_lock(keyspace, rest, lock).await?);
+                Ok(values)
+            }),
+        }
     }
 
     /// [`Self::lock`] without the attempt that needs no future.

@@ -13,7 +13,7 @@ use super::writer::{Locked, already_modified};
 use crate::operators::fetch::rows_of;
 use crate::operators::pushdown::is_long;
 use crate::operators::queue::{Queue, Queued};
-use crate::operators::scan::ScanState;
+use crate::operators::scan::{ScanState, WHOLE_TABLE};
 use crate::operators::{Exec, NO_OUTER, Operator, Outer};
 use bytes::Bytes;
 use std::collections::BTreeMap;
@@ -159,8 +159,7 @@ fn is_read_directly(scan: &Scan, change: &Change) -> bool {
         let known = scan.estimate.zip(scan.table.statistics.as_ref());
         known.is_some_and(|(estimate, statistics)| 4.0 * estimate.rows >= statistics.rows as f64)
     };
-    scan.access.index.is_none()
-        && scan.has_version
+    scan.has_version
         && scan.reader.as_ref().is_none_or(|reader| reader.places.len() == scan.table.columns.len() + 1)
         && is_plain(scan, change)
         && (scan.filter.is_none() || !is_long(scan) || passes_many())
@@ -195,8 +194,8 @@ async fn read_page(
 
     let mut page = Vec::with_capacity(entries.len());
     if entries.iter().any(|(_, value)| has_pointers(value)) {
-        for row in rows_of(scan, &scan.access, entries, ReadMode::Snapshot, exec).await?.into_iter().flatten()
-        {
+        let rows = rows_of(scan, &WHOLE_TABLE, entries, ReadMode::Snapshot, exec).await?;
+        for row in rows.into_iter().flatten() {
             if passes(filter, &row.values, exec)? {
                 page.push(Found { row: row.values, stored: None });
             }

@@ -55,7 +55,7 @@ impl ScanState<'_> {
         let page = exec.store.scan_local(&mut range, is_backward);
         (*start, *end) = (range.start, range.end);
         let Some(page) = page else { return Ok(None) };
-        if rows_of_page((scan, reader), &page, rows, exec)?.is_none() {
+        if rows_of_page((scan, reader), (&scan.access, &page), rows, exec)?.is_none() {
             return Ok(None);
         }
         let Some(next) = page.next(is_backward) else {

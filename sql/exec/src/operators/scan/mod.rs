@@ -2,7 +2,7 @@
 
 mod local_pages;
 
-use super::fetch::{Entries, KEYS_PER_REQUEST, RANGES_PER_REQUEST, get, rows_of};
+use super::fetch::{Entries, KEYS_PER_REQUEST, RANGES_PER_REQUEST, get, rows_of, stored_rows};
 use super::gather::Each;
 use super::keys::{Keys, keys_by_token, keys_in_range, keys_of, keys_with_parts};
 use super::local_rows::{FlatRows, read_key};
@@ -49,7 +49,7 @@ pub(super) fn used_columns<'e>(scan: &Scan, exprs: impl IntoIterator<Item = &'e 
 }
 
 /// All rows. It replaces a path that turns out to cost more.
-static WHOLE_TABLE: Access = Access::WHOLE_TABLE;
+pub(super) static WHOLE_TABLE: Access = Access::WHOLE_TABLE;
 
 /// A running search of an index that is not sorted by value.
 enum Search {
@@ -442,12 +442,17 @@ impl<'p> ScanState<'p> {
         }
     }
 
-    /// The next stored rows, before the filter. The scan must read only the primary index.
+    /// The next stored rows, before the filter. The scan must read only one ordered index.
     pub(super) async fn next_encoded(&mut self, exec: &mut Exec<'_>) -> Result<Option<Entries>> {
         if !std::mem::replace(&mut self.has_begun, true) {
             self.begin(exec).await?;
         }
-        Ok(self.next_entries(exec).await?.map(|(_, entries)| entries))
+        let Some((access, entries)) = self.next_entries(exec).await? else { return Ok(None) };
+        if access.index.is_none() {
+            return Ok(Some(entries));
+        }
+        let (keys, rows) = stored_rows((self.scan, access), &entries, self.read_mode, exec).await?;
+        Ok(Some(keys.into_iter().zip(rows).filter_map(|(key, row)| Some((key, row?))).collect()))
     }
 
     /// Removes the rows that another path of a union has found.
