@@ -18,9 +18,8 @@ from typing import NamedTuple
 from tests.lab import ROOT
 
 from .profile_nodes import TARGET
-from .sql.bulk import measure
-from .sql.bulk_jobs import JOBS
-from .workloads import MIXES, WORKLOADS, Workload, cluster, output, positive, require_tools, run_script
+from .training import SHARES, Programs
+from .workloads import output, positive, require_tools, run_script
 
 PROFILE = ROOT / ".cargo" / "trandb-node.profdata"
 PROFILE_BYTES_MAX = 5_000_000
@@ -28,10 +27,8 @@ MATCHING_MIN = 0.9
 BUILD = TARGET / "instrumented"
 NODE, CLI = BUILD / "release" / "trandb-node", BUILD / "release" / "trandb"
 
-# sysbench and YCSB are left out, so that they show whether the profile generalizes.
-APPLICATIONS = ["pg-boss", "procrastinate", "sequelize", "typeorm", "wagtail"]
-QUERIES = ["--only=everyday", "--only=search", "--only=tpch", "--tickets=60000", "--articles=50000", "--scale=0.02"]
-SECONDS = 4
+# The sum of all counts after they are weighted. It is large, so that whole numbers are precise enough as weights.
+WEIGHTED_TOTAL = 10**13
 
 
 class Function(NamedTuple):
@@ -48,7 +45,7 @@ def profdata(*arguments: str | Path) -> str:
     return output(Path(output("rustc", "--print", "target-libdir").strip()).parent / "bin" / "llvm-profdata", *arguments)
 
 
-def read(*profiles: Path) -> list[Function]:
+def read(*profiles: str | Path) -> list[Function]:
     functions = []
     for record in profdata("merge", "--text", "--output=-", *profiles).split("\n\n"):
         lines = [line for line in record.splitlines() if not line.startswith(("#", ":"))]
@@ -56,6 +53,29 @@ def read(*profiles: Path) -> list[Function]:
             counts = [int(count) for count in lines[3 : 3 + int(lines[2])]]
             functions.append(Function(lines[0], int(lines[1]), counts, "\n".join(lines)))
     return functions
+
+
+def total(functions: list[Function]) -> int:
+    return sum(sum(function.counts) for function in functions)
+
+
+def count_in(folder: Path) -> Path:
+    """Has the nodes that start from now on add their counts to one file, and returns it."""
+    folder.mkdir()
+    # Each program has a file of its own, which is named by the program's signature.
+    os.environ["LLVM_PROFILE_FILE"] = f"{folder}/%m.profraw"
+    output(NODE, "--version")
+    [counts] = folder.iterdir()
+    return counts
+
+
+def train(folder: Path, port: int) -> list[Function]:
+    weighted = []
+    for part, share in SHARES.items():
+        counts = count_in(folder / part.__name__)
+        part(Programs(NODE, CLI, port))
+        weighted.append(f"--weighted-input={round(share * WEIGHTED_TOTAL / total(read(counts)))},{counts}")
+    return read(*weighted)
 
 
 def write(functions: list[Function], folder: Path) -> None:
@@ -69,40 +89,13 @@ def write(functions: list[Function], folder: Path) -> None:
             break
         del kept[len(kept) * 98 // 100 :]
     shutil.copyfile(indexed, PROFILE)
-    print(f"{PROFILE}: {len(kept)} of {len(functions)} functions, each with a count of at least {max(kept[-1].counts)}")
-
-
-def run_module(module: str, *arguments: str | Path) -> None:
-    if subprocess.run([sys.executable, "-m", module, *arguments], cwd=ROOT).returncode != 0:
-        sys.exit(f"{module} failed")
-
-
-def train(port: int) -> None:
-    for size in (1, 3):
-        with cluster(NODE, size, port) as nodes:
-            for name in WORKLOADS:
-                options = argparse.Namespace(clients=12, scale=2, protocol="prepared")
-                workload = Workload(name, nodes, CLI, options)
-                workload.prepare()
-                print(f"{name}, on {size}: {workload.run(SECONDS if name in MIXES else 2 * SECONDS):,.0f} operations per second", flush=True)
-                if name not in MIXES:
-                    options.protocol = "simple"
-                    workload.run(SECONDS)
-            addresses = ",".join(f"127.0.0.1:{node.port}" for node in nodes)
-            output(CLI, "--addr", addresses, "bench", "--mix=get:1,put:1", "--connections=12", "--pipeline=1", f"--seconds={SECONDS}")
-
-            # This suite compares two servers. Here both are TranDB.
-            run_module("tests.bench.sql.race", "--trandb", nodes[0].url(), "--postgres", nodes[-1].url(), *QUERIES)
-            for name, job in JOBS.items():
-                if isinstance(result := measure(nodes[0].url(), "", job, job.size).result, Exception):
-                    sys.exit(f"{name} failed: {result}")
-    run_module("tests.postgres.applications.run", "--node", NODE, *APPLICATIONS)
+    print(f"{PROFILE}: {len(kept)} of {len(functions)} functions")
 
 
 def check(functions: list[Function]) -> None:
     present, stored = {function[:2] for function in functions}, read(PROFILE)
     matching = [function for function in stored if function[:2] in present]
-    share = sum(sum(function.counts) for function in matching) / sum(sum(function.counts) for function in stored)
+    share = total(matching) / total(stored)
     print(f"{len(matching)} of {len(stored)} functions still match, with {share:.1%} of the counts")
     if share < MATCHING_MIN:
         sys.exit("the profile is outdated: run just pgo refresh")
@@ -121,15 +114,10 @@ def main() -> None:
         sys.exit("the build failed")
 
     with tempfile.TemporaryDirectory() as directory:
-        # All processes of a program add to one file, which is named by the program's signature.
-        os.environ["LLVM_PROFILE_FILE"] = f"{directory}/%m.profraw"
-        output(NODE, "--version")
-        [counts] = Path(directory).iterdir()
         if options.action == "check":
-            check(read(counts))
+            check(read(count_in(Path(directory) / "counts")))
         else:
-            train(options.port)
-            write(read(counts), Path(directory))
+            write(train(Path(directory), options.port), Path(directory))
 
 
 if __name__ == "__main__":

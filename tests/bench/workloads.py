@@ -17,7 +17,7 @@ from tests.lab import Cluster, Node
 MIXES = {"puts": "put:100", "gets": "get:100", "mixed": "get:80,put:20", "scans": "scan:100", "transactions": "rmw:100"}
 PGBENCH_SCRIPTS = {"pgbench": "tpcb-like", "pgbench-select": "select-only"}
 TPCC_MIX = {"new_order": 45, "payment": 43, "order_status": 4, "delivery": 4, "stock_level": 4}
-WORKLOADS = [*MIXES, *PGBENCH_SCRIPTS, "tpcc"]
+WORKLOADS = [*MIXES, *PGBENCH_SCRIPTS, "tpcc", "forum"]
 
 READY_SECONDS_MAX = 60
 WARM_UP_SECONDS = 2
@@ -88,6 +88,8 @@ class Workload:
             return
         if self.name == "tpcc":
             self._load_tpcc()
+        elif self.name == "forum":
+            self._load("forum.sql")
         else:
             self._pgbench(self.nodes[0], "--initialize", "--quiet", f"--scale={self.options.scale}")
         self.run(WARM_UP_SECONDS)
@@ -107,14 +109,19 @@ class Workload:
     def _load_tpcc(self) -> None:
         """Loads one warehouse."""
         districts = [f"CALL load_district(1, {district})" for district in range(1, 11)]
-        statements = ["ALTER TABLE item SET (placement = 'reference')", "CALL load_warehouse(1)", *districts, "ANALYZE"]
-        commands = [f"--file={Path(__file__).with_name('sql') / 'tpcc.sql'}", *(f"--command={statement}" for statement in statements)]
+        self._load("tpcc.sql", "ALTER TABLE item SET (placement = 'reference')", "CALL load_warehouse(1)", *districts)
+
+    def _load(self, script: str, *statements: str) -> None:
+        commands = [f"--file={Path(__file__).with_name('sql') / script}", *(f"--command={statement}" for statement in (*statements, "ANALYZE"))]
         output("psql", "--no-psqlrc", "--set=ON_ERROR_STOP=1", *commands, self.nodes[0].url())
 
     def _scripts(self) -> list[str]:
-        if self.name != "tpcc":
+        if self.name in PGBENCH_SCRIPTS:
             return [f"--builtin={PGBENCH_SCRIPTS[self.name]}"]
         directory = self.nodes[0].log.parent
+        if self.name == "forum":
+            (directory / "visit").write_text("\\set member random(1, 4000)\nSELECT visit(:member);\n")
+            return [f"--file={directory / 'visit'}"]
         for name in TPCC_MIX:
             (directory / name).write_text(f"\\set d random(1, 10)\nSELECT {name}(1, :d, 1);\n")
         return [f"--file={directory / name}@{weight}" for name, weight in TPCC_MIX.items()]
