@@ -19,7 +19,7 @@ use crate::timestamp::Timestamp;
 use smallvec::SmallVec;
 use std::collections::VecDeque;
 
-/// A key up to this length stays in the first two versions of a longer chain, so that neither is copied to be or to stop being the only one.
+/// The first two versions of a chain repeat a key up to this length. Converting from or to the packed form then copies nothing.
 const REPEATED_KEY_BYTES_MAX: usize = 32;
 
 /// Never empty. A key with one small version, as most are, takes one allocation.
